@@ -283,7 +283,7 @@ cost_of_drops(bool reconnects, enum quirk_aborts aborts)
         return "Linux retries them after 30 s. Over iSCSI it takes 60 s, and "
                "may reset the LUN again.";
     if (aborts == QUIRK_ABORTS_UNKNOWN)
-        return "Until detourctl prove has confirmed that, this host waits 20 s "
+        return "Until detourctl prove has confirmed that, this host waits 10 s "
                "before it logs in again.";
     return "This host then logs in again, which takes about 3 s for each path.";
 }
@@ -307,7 +307,7 @@ judge_resets(struct check *k, const struct config_lun *l, const struct found *d)
             k, CHECK_NOTE, l->name,
             "Repeat detourctl prove, best while the array is busy.",
             "It is not known whether its array drops aborted commands. If it "
-            "does, a fence or reset pauses this host for over 20 s.");
+            "does, a fence or reset pauses this host for over 10 s.");
     if (d->mute || proof.aborts_silent)
         check_named(k, "silent-reset",
                     d->resets && !reconnects ? CHECK_WARNING : CHECK_NOTE,

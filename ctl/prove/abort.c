@@ -499,7 +499,7 @@ rule_abort_told(struct trial *t)
         trial_say(
             t, PROVE_PASS,
             (struct advice){"assumes that aborts may be silent, and ends a "
-                            "dropped command only after 20 s",
+                            "dropped command only after 10 s",
                             "repeat this test while the array is busy"},
             "a fenced host got an answer to each write, but none was aborted");
 }

@@ -131,6 +131,13 @@ follow_jam(struct dropped_disk *d, const struct sysfs_load *load,
 }
 
 static unsigned
+unlikely_patience_ms(const struct dropped_disk *d)
+{
+    return d->aborts == QUIRK_ABORTS_UNKNOWN ? DROPPED_UNTESTED_MS
+                                             : DROPPED_UNLIKELY_MS;
+}
+
+static unsigned
 jam_patience_ms(const struct dropped_disk *d, const struct dropped_sample *s)
 {
     if (d->cause == DROPPED_ABORT)
@@ -139,8 +146,9 @@ jam_patience_ms(const struct dropped_disk *d, const struct dropped_sample *s)
     if (s->load.refused && s->blind && !s->last &&
         d->aborts == QUIRK_ABORTS_DROPPED)
         return 2 * DROPPED_REQUEST_MS;
-    return d->cause == DROPPED_UNLIKELY ? DROPPED_UNLIKELY_MS
-                                        : DROPPED_LAST_RESORT_MS;
+    if (d->cause == DROPPED_UNKNOWN)
+        return DROPPED_LAST_RESORT_MS;
+    return MAX(unlikely_patience_ms(d), s->load.refused ? 0 : DROPPED_FULL_MS);
 }
 
 static enum dropped_action
@@ -179,7 +187,7 @@ dropped_step(struct dropped_disk *d, const struct dropped_sample *s,
     if (!d->answered_ms || d->cause == DROPPED_UNKNOWN)
         return ask_if_due(d, s, now_ms);
     if (d->cause == DROPPED_UNLIKELY &&
-        !has_waited(d, d->first_ms, DROPPED_UNLIKELY_MS, now_ms))
+        !has_waited(d, d->first_ms, unlikely_patience_ms(d), now_ms))
         return DROPPED_WAIT;
     if (d->has_request && d->stuck)
         return DROPPED_CLOSE_STUCK;

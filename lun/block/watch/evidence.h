@@ -14,7 +14,7 @@
  *    - a passthrough command, such as multipathd's test or a REGISTER.
  *
  * That suffices on an array that is known to drop commands.  One that is known to
- * answer them keeps its connections.  Any other gets DROPPED_UNLIKELY_MS first.
+ * answer them keeps its connections.  Any other gets DROPPED_UNTESTED_MS first.
  *
  * Dropped commands can also jam a disk, so that Linux sends it nothing more: see
  * sysfs_load.  Another disk is then asked, and a lasting jam stands for 3 and 4.  If
@@ -41,6 +41,10 @@
 #define DROPPED_PASSTHROUGH_MS 4000
 #define DROPPED_UNLIKELY_MS    20000
 #define DROPPED_LIMIT_MS       90000
+
+/* The logins must fit between this and the end of the routes' optional waits, at
+ * 20 s.  A failover could cost another reset, and so start a chain. */
+#define DROPPED_UNTESTED_MS 10000
 
 /* A silent cable fills a queue too, until open-iscsi's pings fail.  So does an array
  * that pauses; without a known abort, Linux's timeout is only just forestalled. */

@@ -164,11 +164,11 @@ test_slow_array_gets_more_time(void **state)
 }
 
 static void
-test_unknown_array_gets_most_of_linuxs_timeout(void **state)
+test_unknown_array_is_closed_late(void **state)
 {
     (void)state;
     scene.aborts = QUIRK_ABORTS_UNKNOWN;
-    assert_in_range(play(DROPPED_ABORT), DROPPED_UNLIKELY_MS, 25000);
+    assert_in_range(play(DROPPED_ABORT), DROPPED_UNTESTED_MS, 11000);
 }
 
 static void
@@ -177,7 +177,7 @@ test_further_resets_do_not_put_a_late_closing_off(void **state)
     (void)state;
     scene.aborts = QUIRK_ABORTS_UNKNOWN;
     scene.repeat_ms = 8000;
-    assert_in_range(play(DROPPED_ABORT), DROPPED_UNLIKELY_MS, 25000);
+    assert_in_range(play(DROPPED_ABORT), DROPPED_UNTESTED_MS, 11000);
 }
 
 static void
@@ -277,7 +277,7 @@ main(void)
         TEST(test_silent_disk_keeps_its_connection),
         TEST(test_dropped_question_is_repeated),
         TEST(test_slow_array_gets_more_time),
-        TEST(test_unknown_array_gets_most_of_linuxs_timeout),
+        TEST(test_unknown_array_is_closed_late),
         TEST(test_jam_is_ended_as_soon_as_its_evidence_allows),
         TEST(test_full_queue_that_moves_is_no_jam),
         TEST(test_greeting_after_a_login_is_no_reset),
