@@ -328,7 +328,6 @@ describe_disk(struct block *b, struct doubt_disk *disk, struct map_job *last)
 
     disk->dev = sysfs_dev(disk->name);
     disk->used = block_path_good(disk->name);
-    disk->paused = block_disk_is_paused(b, disk->name);
     disk->standby = sysfs_read(disk->name, "device/access_state", access,
                                sizeof access) == 0 &&
                     strncmp(access, "active", 6) != 0;
@@ -377,6 +376,7 @@ decide(struct block *b, struct doubt_view *view)
     bool holds, other, news, resume;
 
     pthread_mutex_lock(&b->lock);
+    view->paused = block_is_paused_locked(b);
     doubt_step(&b->disks->doubts, view, clock_ms());
     holds = doubt_holds_io(&b->disks->doubts);
     /* Once it was another volume, silence is no proof that it is not. */

@@ -133,8 +133,6 @@ step_disk(struct doubts *all, struct doubt *d, struct doubt_disk *disk,
     if (!d->holds && !d->nopen) /* reinstated: it may answer by now */
         begin_waiting(d, now_ms);
     d->holds = true;
-    if (disk->paused)
-        d->since_ms = now_ms;
     /* On a slow array, only a disk that lags behind the others is silent. */
     disk->overdue =
         now_ms >= MAX(d->since_ms, all->confirmed_ms) + all->patience_ms;
@@ -150,6 +148,9 @@ doubt_step(struct doubts *all, struct doubt_view *view, uint64_t now_ms)
         while (disk < end && strcmp(disk->name, d->disk) != 0)
             disk++;
         if (disk < end) {
+            /* Failing another disk would leave I/O to the paused one. */
+            if (view->paused && d->reported && disk->used)
+                d->since_ms = now_ms;
             step_disk(all, d, disk, now_ms);
             disk->fail = disk->overdue && is_replaceable(all, view, disk);
         } else if (d->serial <= view->serial) {

@@ -10,7 +10,7 @@
  *   confirms, however late, or is removed      continues
  *   has no LUN, so that it can write to none   continues
  *   is silent, and the kernel does not use it  continues
- *   is silent, because this host paused it     waits; patience begins afterwards
+ *   is silent while this host pauses a disk    waits; patience begins afterwards
  *   is silent, and another path is usable      waits until the disk is failed
  *   is silent, and is the last path            waits; probes time out
  *   shows another volume                       fails on the whole device
@@ -78,7 +78,6 @@ struct doubt_disk {
     dev_t dev, map; /* map 0: no multipath table is known to have it */
     bool used;      /* the kernel may send requests to it */
     bool standby;   /* by its ALUA state it cannot replace another path */
-    bool paused;    /* by this host: pause.h */
     /* set by doubt_step */
     bool overdue; /* I/O still waits for it after patience_ms */
     bool fail;    /* fail it in its map */
@@ -87,6 +86,7 @@ struct doubt_disk {
 /* The device's disks. */
 struct doubt_view {
     uint64_t serial; /* of the doubts, before the disks were listed */
+    bool paused;     /* this host has stopped one of them: pause.h */
     size_t n;
     struct doubt_disk disks[LUN_PATH_MAX];
 };

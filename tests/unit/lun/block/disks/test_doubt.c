@@ -59,11 +59,11 @@ test_repeated_reports_do_not_prolong_the_pause(void **state)
 }
 
 static void
-test_disk_that_this_host_has_paused_is_not_failed(void **state)
+test_no_disk_is_failed_during_the_hosts_own_pause(void **state)
 {
     (void)state;
     step(true, 1000);
-    view.disks[0].paused = true;
+    view.paused = true;
     doubt_step(&all, &view, 5000);
     assert_false(view.disks[0].fail);
     assert_true(step(true, 5249));
@@ -165,7 +165,7 @@ int
 main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_disk_that_this_host_has_paused_is_not_failed),
+        TEST(test_no_disk_is_failed_during_the_hosts_own_pause),
         TEST(test_repeated_reports_do_not_prolong_the_pause),
         TEST(test_answer_to_an_older_question_confirms_nothing),
         TEST(test_question_that_a_reset_drops_costs_no_path),
