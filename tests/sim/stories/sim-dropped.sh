@@ -31,6 +31,20 @@ for paths in paths=1 alua=standby; do
         holds 'resets == 1 && failovers == 1 && others < 6' seeds=3 "${HASTY[@]}" aborts=silent hosts=8 "$paths" \
         connections=1 think_ms=50 io_us=8000 pr_ms=300 preempt=refused story=cut:1+10
 done
+check "an untested array's dropped commands end later, but start no chain" \
+    holds 'resets == 1 && others > 10 && others < 18' seeds=2 aborts=silent proven=no hosts=5 think_ms=100 \
+    io_us=60000 bulk=no preempt=refused story=unplug:1+10
+check "the other LUNs of a session wait for its login" \
+    holds 'reconnects == 1 && spared_failovers == 0 && spared_wait < 4' seeds=2 luns=3 aborts=silent \
+    since_ms=25000 story='drop/0+45 stall:1%1@25+9'
+
+slow_resets=(seeds=2 luns=3 preempt=refused abort_ms=6000 slow_ms=500 selector=round-robin story='heavy+9 cut:1@1+8')
+for proven in yes no; do
+    check "slow resets that drop nothing close no connection (proven=$proven)" \
+        holds 'resets >= 3 && reconnects == 0' "${slow_resets[@]}" proven=$proven
+done
+check "an array that answers aborts keeps its connections, however long they take" \
+    holds 'fences >= 1 && reconnects == 0' seeds=2 think_ms=500 bulk=no abort_ms=40000 story=stall:1+40
 
 busy=(think_ms=5 io_us=60000 bulk=no proven=no)
 check "busy hosts keep their connections if the array answers aborts" \
