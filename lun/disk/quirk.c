@@ -83,7 +83,7 @@ quirk_aborts(const struct lun_array *names, const struct kept_proof *proof)
         return QUIRK_ABORTS_ANSWERED;
     if (proof->aborts_silent || quirk_is_scst(names->vendor))
         return QUIRK_ABORTS_DROPPED;
-    return QUIRK_ABORTS_UNKNOWN;
+    return quirk_is_tgt(names) ? QUIRK_ABORTS_ANSWERED : QUIRK_ABORTS_UNKNOWN;
 }
 
 bool

@@ -113,7 +113,8 @@ enum quirk_aborts {
 };
 
 /* quirk_aborts - what an iSCSI array does with the commands that another host
- * aborts.  SCST needs no proof: it drops them whatever TAS says. */
+ * aborts.  SCST needs no proof: it drops them whatever TAS says.  Nor does tgt,
+ * which completes or answers each (abort_cmd() in its usr/target.c). */
 struct kept_proof;
 enum quirk_aborts quirk_aborts(const struct lun_array *names,
                                const struct kept_proof *proof);

@@ -176,6 +176,8 @@ test_answers_count_only_for_their_revision(void **state)
     assert_int_equal(aborts_of(&a), QUIRK_ABORTS_UNKNOWN);
     strcpy(a.vendor, "SCST_BIO");
     assert_int_equal(aborts_of(&a), QUIRK_ABORTS_DROPPED);
+    a = (struct lun_array){"IET", "VIRTUAL-DISK", "0001"};
+    assert_int_equal(aborts_of(&a), QUIRK_ABORTS_ANSWERED);
 }
 
 /* Earlier releases find a result only by the LUN's own name. */
