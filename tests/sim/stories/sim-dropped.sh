@@ -44,7 +44,7 @@ for proven in yes no; do
         holds 'resets >= 3 && reconnects == 0' "${slow_resets[@]}" proven=$proven
 done
 check "an array that answers aborts keeps its connections, however long they take" \
-    holds 'fences >= 1 && reconnects == 0' seeds=2 think_ms=500 bulk=no abort_ms=40000 story=stall:1+40
+    holds 'fences >= 1 && reconnects == 0' seeds=8 think_ms=500 bulk=no abort_ms=40000 story=stall:1+40
 
 busy=(think_ms=5 io_us=60000 bulk=no proven=no)
 check "busy hosts keep their connections if the array answers aborts" \
