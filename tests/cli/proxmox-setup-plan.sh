@@ -35,7 +35,7 @@ echo '{"level": "warning", "fault": true, "name": "other-lun-queues", "about": "
 at n1 "${SETUP[@]}" --dry-run >/run/plan
 check "a second storage gets a warning, and stops nothing" grep '^Warning on n2: lvm: Queues' /run/plan
 check "the spare has its node and WWID" grep 'scratch on n1, WWID 3600b' /run/plan
-is "each node's check shows progress" "$(grep -c '^node n.: checked' /run/plan)" 2
+is "each node's check shows progress" "$(grep -c '^Checked n' /run/plan)" 2
 
 # The firewall drops packets: they leave through a cable that leads nowhere.
 migration 10.0.2.0/24

@@ -254,7 +254,7 @@ sub rehearse {
     my $results = in_parallel($plan->{nodes}, sub {
         my $result = call(@_, 'rehearse', $plan->{texts}{ $_[0] });
 
-        print "node $_[0]: checked\n";
+        print "Checked $_[0].\n";
         return $result;
     });
 
