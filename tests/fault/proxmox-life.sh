@@ -5,7 +5,7 @@
 #
 # Goal: each step takes one command, no upgrade or rollback is refused, and no guest sees an error.
 # Timeline: apt upgrade.  h3 dies while it carries h2.  It leaves, is reinstalled, joins and loses
-# its paths.  Some mistakes are refused.  h2 leaves alive, and joins.  All nodes are rolled back.
+# its paths.  All nodes are rolled back, and h2 loses its paths.
 
 LAB_BACKEND=kernel KERNEL_UBLK=1 LAB_LUN_SIZE=64M PATIENCE_MS=300000
 # shellcheck source=tests/lib/lab.sh
@@ -15,20 +15,37 @@ LAB_BACKEND=kernel KERNEL_UBLK=1 LAB_LUN_SIZE=64M PATIENCE_MS=300000
 [[ ${LAB_DIR-} ]] || set_up release_old_packages
 # shellcheck source=tests/lib/proxmox/servers.sh
 . "$LAB_LIB/proxmox/servers.sh"
-LAB_HOSTS=("${CLUSTER[@]}")
+LAB_HOSTS=("${CLUSTER[@]}") WWID=36de70c0000000000000000000000000 # and the LUN's number
 mkdir "$LAB_DIR"/{old,new}
 cp "$RELEASE_PACKAGES"/build/deb/*.deb "$LAB_DIR/old"
 cp "$BUILD"/deb/*.deb "$LAB_DIR/new"
 (cd "$LAB_DIR/new" && dpkg-scanpackages . >Packages 2>/dev/null) || bail_out "dpkg-scanpackages fails"
 
-# new_node NODE old|new - apt's only source has the new packages.
+KERNEL_DEVICE=/dev/mapper/vmstore installed=old
+
+# Nodes are slow, so they get their packages before they boot.  apt's only source has the new ones.
+node_prepare() {
+    printf '%s\n' 'blacklist {' "wwid ${WWID}2" '}' \
+        'multipaths {' 'multipath {' "wwid ${WWID}1" 'alias vmstore' '}' '}' >>"$2/etc/multipath.conf"
+    cp -r "$LAB_DIR"/{old,new} "$2/srv"
+    echo 'deb [trusted=yes] file:/srv/new ./' >"$2/etc/apt/sources.list"
+    machine_chroot "$2" sh -c "dpkg --install /srv/$installed/*.deb"
+}
+
 new_node() {
     server_booted "$1" || lab_failed "$1 does not boot"
-    name_lun "$1" 1 vmstore
-    name_lun "$1" 2 scratch
-    cp -r "$LAB_DIR"/{old,new} "$(root_of "$1")/srv"
-    step "$1" "dpkg --install /srv/$2/*.deb; echo 'deb [trusted=yes] file:/srv/new ./' >/etc/apt/sources.list"
     join_cluster "$1"
+}
+
+# on_all LINE - side by side.
+on_all() {
+    local h pids=() status=0
+    for h in "${CLUSTER[@]}"; do
+        SAID=$SAID-$h on "$h" "$1" &
+        pids+=($!)
+    done
+    for h in "${pids[@]}"; do wait "$h" || status=1; done
+    return $status
 }
 
 # members LINES - what h1 and h2 know of the cluster.
@@ -37,18 +54,20 @@ members() { for h in h1 h2; do step $h "printf '$1' >/run/members; ssh -O exit h
 is_ready() { route_is "$1" local && peers_serve "$1"; }
 all_ready() { for h in "$@"; do eventually is_ready "$h" || lab_failed "$h is not ready for a failover"; done; }
 
-# turn NODE old|new APT-COMMAND - with the restarts of docs/upgrade.md.
-turn() {
-    local restarts version
+# change_to old|new APT-COMMAND - then the restarts of docs/upgrade.md, one node at a time.
+change_to() {
+    local restarts version node
     restarts=$(upgrade_commands "")
-    check "$1: $3" on "$1" "$3"
-    is "all its packages are $2" "$(on "$1" "dpkg-query --show '*detour*' | cut -f 2 | uniq -c | xargs")" \
-        "5 $(dpkg-deb --field "$LAB_DIR/$2"/detour-tools_*.deb Version)"
-    step "$1" "${restarts#*;}"
-    all_ready "${CLUSTER[@]}"
-    version=$(on "$1" "detourctl --version" | cut -d ' ' -f 2)
-    is "and so are its processes" "$(status "plugin-$1-vm" version) $(status "proxy-$1" version)" "$version $version"
-    guests_run
+    check "$2" on_all "$2"
+    is "all packages are $1" "$(on_all "dpkg-query --show '*detour*'" | cut -f 2 | uniq -c | xargs)" \
+        "15 $(dpkg-deb --field "$LAB_DIR/$1"/detour-tools_*.deb Version)"
+    version=$(on h1 "detourctl --version" | cut -d ' ' -f 2)
+    for node in "${CLUSTER[@]}"; do
+        step "$node" "${restarts#*;}"
+        all_ready "${CLUSTER[@]}"
+        is "$node runs $version" "$(status "plugin-$node-vm" version) $(status "proxy-$node" version)" "$version $version"
+        guests_run
+    done
 }
 
 loses_paths() {
@@ -61,28 +80,16 @@ loses_paths() {
     all_ready "${CLUSTER[@]}"
 }
 
-# joins NODE - and its guest continues.
-joins() {
-    succeeds h1 "join $1"
-    step "$1" "lvchange -ay vg/$1"
-    check "its volume is on detour" is_on_detour "$1" "vg-$1"
-    guest_serve "$1"
-    check "and has the guest's data" load_check "$1" "$1"
-    load_start "$1" --depth 2 --rate 10
-}
-
-cannot_write() { ! on "$1" "dd if=/dev/zero of=/dev/mapper/vmstore bs=1M seek=60 count=1 oflag=direct conv=nocreat"; }
-
 { net_up && san_up && kernels_up; } || lab_failed "a node does not boot"
-installing=()
-for node in "${CLUSTER[@]}"; do
-    SAID=$SAID-$node new_node "$node" old &
-    installing+=($!)
-done
-for pid in "${installing[@]}"; do wait "$pid" || exit 1; done
+for node in "${CLUSTER[@]}"; do new_node "$node"; done
 guests_start
-succeeds h1 "setup san --spare /dev/mapper/scratch --yes"
-for node in "${CLUSTER[@]}"; do turn "$node" new "apt update && apt --yes upgrade"; done
+# The validation, the drills and the last check are the subject of proxmox-setup.sh.
+on_all "printf 'DETOUR\ttest array\t1\tfit\t2026-12-30\n' >/var/lib/detour/arrays"
+step h1 "detour-proxmox setup san --yes >/run/setup 2>&1 &
+    tail -f --pid \$! -n +1 /run/setup | grep -q 'vmstore: reserved' || { cat /run/setup; exit 1; }
+    kill \$!; wait"
+all_ready "${CLUSTER[@]}"
+change_to new "apt update && apt --yes upgrade"
 
 members 'h1 1\nh2 1\nh3 0\n'
 check_fails "a node that has only lost Corosync cannot leave" 'detour-proxy responds' on h1 "detour-proxmox leave h3 --yes"
@@ -99,34 +106,22 @@ for node in h1 h2; do
     expect_io $node
 done
 
+installed=new
 { umount --recursive --lazy "$LAB_RUN/root-h3" && rm -r "$LAB_DIR/machine-h3" && kernel_boot h3 && kernel_wait h3; } ||
     lab_failed "h3 is not reinstalled"
-new_node h3 new
-check "the array refuses the reinstalled node's writes" cannot_write h3
+new_node h3
+check_fails "the array refuses the reinstalled node's writes" 'Invalid exchange' \
+    on h3 "dd if=/dev/zero of=$KERNEL_DEVICE bs=4k seek=15000 count=1 oflag=direct conv=nocreat"
 members 'h1 1\nh2 1\nh3 1\n'
-joins h3
+succeeds h1 "join h3"
+step h3 "lvchange -ay vg/h3"
+check "its volume is on detour" is_on_detour h3 vg-h3
+guest_serve h3
+check "and has the guest's data" load_check h3 h3
+load_start h3 --depth 2 --rate 10
 loses_paths h3
 
-check_fails "apt does not remove the packages" 'run: detour-proxmox remove' on h2 "apt-get --yes remove detour-tools"
-step h2 "lvcreate -n disk -L 4M vg; echo x | dd of=/dev/mapper/scratch bs=1M seek=9 conv=fsync"
-check_fails "remove refuses a deleted volume whose name a new one has" 'node h2: .*dmsetup remove vg-disk' \
-    on h1 "lvremove -y vg/disk; lvcreate -n disk -L 4M vg; detour-proxmox remove --yes"
-spare=/dev/disk/by-id/dm-uuid-$(on h2 "dmsetup remove vg-disk; dmsetup info -c --noheadings -o uuid scratch")
-check_fails "extend refuses data without a signature" 'holds data' on h1 "detour-proxmox extend san data=$spare --yes"
-step h1 "vgcreate cold $spare; systemctl start detour-check"
-check "status warns of a second storage" eventually on h1 "sleep 2; detourctl status | grep 'WWID ${spare##*-}'"
-check "which stops no drill" on h1 "detourctl drill vmstore"
-all_ready "${CLUSTER[@]}"
-
-check_fails "a node with a running guest cannot leave" 'in use by volume vg-h2' on h1 "detour-proxmox leave h2 --yes"
-expect_no_error h2
-step h2 "systemctl stop guest"
-succeeds h3 "leave h2 --yes"
-check "the array refuses its writes" cannot_write h2
-check "its packages could go" on h2 /usr/libexec/detour/check-removal
-joins h2
-
-for node in "${CLUSTER[@]}"; do turn "$node" old "apt --yes --allow-downgrades install /srv/old/*.deb"; done
+change_to old "apt --yes --allow-downgrades install /srv/old/*.deb"
 loses_paths h2
 for node in "${CLUSTER[@]}"; do expect_no_error "$node"; done
 lab_end

@@ -43,7 +43,13 @@ server_prepare() {
     rm -r "$2"/var/lib/apt/lists/*_* # apt would take long to read them
     sed -i 's/no_path_retry fail/no_path_retry queue/' "$2/etc/multipath.conf"
     sed -i '/^devices {/a global_filter=["r|/dev/zd.*|","r|/dev/rbd.*|"]' "$2/etc/lvm/lvm.conf"
+    # Each reload of systemd would run them, which takes seconds here.
+    find "$2/lib/systemd/system-generators" -type f ! -name '*fstab*' -delete
+    node_prepare "$@"
 }
+
+# node_prepare NODE ROOT - a script's own changes before the first boot.
+node_prepare() { :; }
 
 # name_lun HOST NUMBER ALIAS
 name_lun() {
