@@ -168,8 +168,18 @@ is_proxmox(const struct check *k)
     return text_exists(k->sysroot, "/etc/pve");
 }
 
-/* Proxmox VE runs vgs before each start.  Elsewhere a device in use, such as
- * the boot disk, may have to queue.  An empty LUN is usually there briefly. */
+/* It can neither move to detour nor be hidden, and check_host reports it. */
+static bool
+holds_system(const struct check *k, const char *disk)
+{
+    TEXT *system = san_disk_under(k->sysroot, "/");
+    json_auto_t *below = system ? disk_below(k->sysroot, system) : NULL;
+
+    return text_has(below, disk);
+}
+
+/* Proxmox VE runs vgs before each start.  Elsewhere a device in use may have
+ * to queue.  An empty LUN is usually there briefly. */
 static enum check_level
 level_of_other_lun(const struct check *k, const struct lvm *lvm,
                    const char *disk)
@@ -200,7 +210,8 @@ judge_other_luns(struct check *k, const struct lvm *lvm, json_t *links)
         const struct lvm_side side = {.path = path, .paths = paths, .id = id};
 
         if (multipath && text_starts(id, "mpath-") && !is_lun(k, disk) &&
-            lvm_uses(lvm, &side) && queues(k->sysroot, multipath, path))
+            lvm_uses(lvm, &side) && queues(k->sysroot, multipath, path) &&
+            !holds_system(k, disk))
             check_named(
                 k, CHECK_OTHER_LUN, level_of_other_lun(k, lvm, disk), "lvm",
                 "Add the LUN with that WWID to detour, or hide it from LVM. If "

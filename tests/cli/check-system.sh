@@ -208,6 +208,10 @@ for option in '' --dry-run; do
         <("$BUILD/detourctl" --config "$DIR/conf" --sysroot "$ROOT" --json check $option)
     expect "because no guest would start" 'warning: LVM reads .*no guest starts' $option
 done
+spare queue
+below sdc host3/session2/block
+put /proc/mounts "/dev/dm-5 / ext4 rw 0 0"
+expect "the system's own LUN, which must not be hidden" ""
 spare fail
 expect "one that does not queue" ""
 spare queue 'r|spare|'
