@@ -30,6 +30,7 @@ pve_reset
 detour-proxmox enable >/dev/null
 prerm=$PVE_TOP/debian/detour-proxmox.prerm
 check_fails "the package stays while it is in use" 'detour-proxmox disable' sh "$prerm" remove
+DETOUR_FORCE_REMOVAL=yes check "unless the administrator insists" sh "$prerm" remove
 check "but can be upgraded" sh "$prerm" upgrade
 detour-proxmox disable >/dev/null
 check "and removed after the way back" sh "$prerm" remove
