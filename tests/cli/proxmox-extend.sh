@@ -33,7 +33,7 @@ for offset in 15M $((100 * 2 ** 20 - 1)); do
     printf x | dd "of=$CLUSTER/n1/dev/dm-4" bs=1 "seek=$offset" conv=notrunc status=none
     refuses "data without a signature at byte $offset" 'WWID 3600b holds data'
 done
-refuses "the answer no" 'at your request' "${COMMAND[@]}" <<<n
+check "it asks on a terminal" grep 'at your request' <(typing n "${COMMAND[@]}")
 is "a dry run shows the WWID, and changes nothing" \
     "$(at n1 "${COMMAND[@]}" --dry-run | grep -c 'WWID 3600b') $(sections) $(calls systemctl)" "1 0 0"
 
@@ -46,4 +46,9 @@ check "the storage has both LUNs" grep 'detour-luns data,vmstore$' "$CLUSTER/pve
 before=$(cluster_state)
 check "a third run succeeds" at n1 "${COMMAND[@]}" --yes
 is "and changes nothing" "$(cluster_state)" "$before"
+
+cluster_restore start
+touch "$CLUSTER/extended"
+check "a LUN that vgextend has added without detour moves" at n1 "${COMMAND[@]}" --yes
+is "and is not overwritten" "$(<"$CLUSTER/extended")" ""
 tap_end

@@ -15,15 +15,17 @@ for ROOT in "$CLUSTER"/n?; do
     done
 done
 slow='10.0.1.2 (eth1, 1 Gbit/s)' fast='10.0.2.2 (eth2, 2.5 Gbit/s)'
-addresses() { at n1 "${SETUP[@]}" "$@" 2>&1 | sed -n 's/^  node n2: number 2, peer addresses //p'; }
+of_n2() { sed -n 's/^  node n2: number 2, peer addresses //p'; }
+addresses() { at n1 "${SETUP[@]}" "$@" 2>&1 | of_n2; }
+answering() { typing "$1" "${SETUP[@]}" | of_n2; }
 migration() { echo "migration: secure,network=$1" >"$CLUSTER/pve/datacenter.cfg"; }
 
 is "the proposal avoids Corosync and the SAN, and has the ports' speeds" "$(addresses --dry-run)" "$fast, $slow"
-is "an empty answer takes it" "$(addresses <<<'')" "$fast, $slow"
-is "the answer can be another network" "$(addresses <<<10.0.0.0/24)" "10.0.0.2 (eth0, speed unknown)"
+is "an empty answer takes it" "$(answering '\nn')" "$fast, $slow"
+is "the answer can be another network" "$(answering '10.0.0.0/24\nn')" "10.0.0.2 (eth0, speed unknown)"
 echo 'ring1_addr: 10.0.2.1' >>/etc/corosync/corosync.conf
 migration 10.0.2.1/24
-is "the migration network is taken without a question" "$(addresses </dev/null)" "$fast"
+is "the migration network is taken without a question" "$(answering n)" "$fast"
 is "--network chooses others" "$(addresses --dry-run --network 10.0.1.7/24,10.0.2.0/24)" "$slow, $fast"
 for network in 10.0.9.0/24 10.0.2.0/31; do
     migration $network

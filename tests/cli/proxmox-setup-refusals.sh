@@ -25,7 +25,7 @@ refuses "a missing spare" 'does not exist' setup san --yes --spare /dev/mapper/s
 refuses "the storage as its own spare" 'holds storage san' setup san --yes --spare /dev/dm-3
 echo 'scsi1: nas:0.0.2.scsi-3600b,size=1G' >"$CLUSTER/pve/qemu-server/100.conf"
 refuses "a spare that is a guest's disk" 'in use by guest 100'
-refuses "a mistyped finding" "no node has a finding named 'sate'" "${SETUP[@]}" --accept sate --yes
+refuses "a mistyped finding" "no node has a finding named 'sate'" "${SETUP[@]}" --accept sate
 refuses "no answer" 'add --yes' "${SETUP[@]}" </dev/null
 refuses "the answer no" 'at your request' "${SETUP[@]}" <<<no
 refuses "a renewal before the set-up" 'not set up' renew

@@ -13,10 +13,9 @@ my @SIGNALS = qw(INT TERM HUP PIPE);
 my $STOPPED = "stopped at your request\n";
 my $interrupted;
 
-# ask QUESTION [UNATTENDED] - the answer in lower case, with "y" for yes.  It dies if that is no.
-# UNATTENDED is the answer of a script without input.
+# ask QUESTION - the answer in lower case, with "y" for yes.  It dies if that is no.
 sub ask {
-    my ($question, $unattended) = @_;
+    my ($question) = @_;
 
     local @SIG{@SIGNALS} = (sub { print "\n"; die "interrupted\n" }) x @SIGNALS;
     die "interrupted\n" if $interrupted;
@@ -24,7 +23,6 @@ sub ask {
     my $answer = <STDIN>;
 
     print "\n" if !-t STDIN || !defined $answer;
-    $answer //= $unattended if !-t STDIN;
     die "there was no answer: use a terminal, or add --yes\n" if !defined $answer;
     $answer = lc $answer =~ s/^\s+|\s+\z//gr;
     die $STOPPED if $answer =~ /^no?$/;
@@ -35,7 +33,7 @@ sub ask {
 sub confirm {
     my ($options, $question) = @_;
 
-    die $STOPPED if !$options->{yes} && ask("$question [y/N]", $options->{unattended}) ne 'y';
+    die $STOPPED if !$options->{yes} && ask("$question [y/N]") ne 'y';
 }
 
 # each_node NODES CODE - one at a time.  CODE gets the node, and returns lines to print.

@@ -72,16 +72,18 @@ sub extend {
     my @nodes = check_nodes($lun, $argument);
     my $link = lun_link($path) // $path;
     my $groups = ask_nodes('groups');
-    my $is_member = grep { $_ eq $lun } split /,/, Detour::Storage::luns_of($name, $storage, $groups);
+    my $volumes = $groups->{$here}{$group} // {};
+    my $is_member = grep { $volumes->{$_} eq $lun || Detour::Device::leads_to($_, $link) } keys %$volumes;
 
     if (!$is_member) {
+        Detour::Storage::luns_of($name, $storage, $groups);    # dies if a node bypasses detour
         call($_, 'check_spare', $link) for all_nodes();
         call($_, 'check_empty', $lun, $link) for grep { is_on_node($storage, $_) } @nodes;
     }
     printf "LUN %s: WWID %s, %s\n", $lun, wwid_of($link), $is_member ? "in volume group $group" : 'no data or user found';
     # Scripts for earlier releases give no answer.
     follow_plan(
-        { %$options, unattended => 'y' }, "Add it to storage $name?", sub { 'To continue, repeat this command.' },
+        { %$options, yes => $options->{yes} || !-t STDIN }, "Add it to storage $name?", sub { 'To continue, repeat this command.' },
         ["Start detour for $lun on " . join(', ', @nodes), sub { each_node(\@nodes, sub { start_lun(@_, $lun, $argument) }) }],
         $is_member ? () : ["Extend volume group $group, which overwrites $lun", sub { extend_group($name, $storage, $lun) }],
         ['Update the storage and the udev rules', sub {

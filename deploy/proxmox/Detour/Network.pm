@@ -216,7 +216,7 @@ sub choose {
 
     print "datacenter.cfg has no usable migration network. The nodes share these networks:\n",
         map { "  $_->{network}: " . port_text($_) . "$USES[$_->{use}]\n" } @shared;
-    return @proposal if $options->{yes} || $options->{'dry-run'};
+    return @proposal if $options->{yes} || $options->{'dry-run'} || !-t STDIN;
     my $answer = ask('Networks for redirected I/O [' . join(', ', @proposal) . ']:');
 
     return $answer =~ /^y?$/ ? @proposal : networks($answer);

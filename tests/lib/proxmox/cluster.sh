@@ -54,6 +54,12 @@ cluster_new() {
 # at NODE ARGUMENT... - detour-proxmox there.
 at() { on-node "$1" exec detour-proxmox "$(printf '%q ' "${@:2}")"; }
 
+# typing ANSWERS ARGUMENT... - like "at n1", on a terminal.  ANSWERS has the escapes of printf.
+typing() {
+    [[ -e /dev/ptmx ]] || { mkdir /dev/pts && mount -t devpts pts /dev/pts && ln -s pts/ptmx /dev; }
+    printf '%b\n' "$1" | script --quiet --command "on-node n1 exec detour-proxmox ${*:2}" /dev/null | tr -d '\r'
+}
+
 # cluster_state - all but the result of prove.  Of keys and certificates, only the names.
 cluster_state() {
     find $CLUSTER -name sys -prune -o \( -name '*.pem' -o -name '*.gz' -o -type l \) -print -o \
