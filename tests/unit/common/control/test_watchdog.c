@@ -101,6 +101,23 @@ waits_behind_a_file(void)
     pthread_join(thread, NULL);
 }
 
+static void *
+run_idle_loop(void *unused)
+{
+    struct watchdog_loop own;
+
+    watchdog_join(&own, "another loop", 0);
+    idles();
+    return unused;
+}
+
+static void
+deadlocks_beside_other_loops(void)
+{
+    thread_start(NULL, run_idle_loop, NULL);
+    deadlocks();
+}
+
 static void
 hangs_after_leaving(void)
 {
@@ -190,6 +207,14 @@ test_hung_loop_is_killed(void **state)
 }
 
 static void
+test_healthy_loops_do_not_hide_a_hung_one(void **state)
+{
+    (void)state;
+    start(deadlocks_beside_other_loops);
+    assert_true(is_killed(SURE_MS));
+}
+
+static void
 test_short_hangs_do_not_add_up(void **state)
 {
     (void)state;
@@ -248,6 +273,8 @@ main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(test_stopped_process_is_killed, end),
         cmocka_unit_test_teardown(test_hung_loop_is_killed, end),
+        cmocka_unit_test_teardown(test_healthy_loops_do_not_hide_a_hung_one,
+                                  end),
         cmocka_unit_test_teardown(test_short_hangs_do_not_add_up, end),
         cmocka_unit_test_teardown(test_spinning_loop_is_killed, end),
         cmocka_unit_test_teardown(test_pauses_do_not_lengthen_a_hang, end),

@@ -4,10 +4,12 @@
 #include "tests/unit/lun/lun_fixture.h"
 
 #include <dirent.h>
+#include <poll.h>
 #include <pthread.h>
 #include <sys/file.h>
 #include <sys/mount.h>
 
+#include "lun/flushes.h"
 #include "tests/unit/lun/block/fake_pr.h"
 #include "tests/unit/lun/block/io/hang_fixture.h"
 #include "tests/unit/lun/block/no_ring.h"
@@ -390,6 +392,35 @@ test_writes_over_the_cap_are_never_sent(void **state)
     assert_int_equal(carry_out(other, LUN_READ, 0, 4096, 0), 0);
     lun_queue_destroy(other);
     lun_tally_put(t);
+    assert_int_equal(lun_destroy(l, soon()), 0);
+}
+
+/* The array reports a loss only once, so the repeated flush will succeed. */
+static void
+test_error_of_an_abandoned_flush_is_kept(void **state)
+{
+    struct lun *l = fixture_lun_on(device(false));
+    struct lun_queue *q = lun_queue_create(l);
+    struct pollfd completed = {.fd = lun_queue_fd(q), .events = POLLIN};
+
+    (void)state;
+    for (unsigned fails_first = 0; fails_first <= 1; fails_first++) {
+        struct lun_io *io = request(q, LUN_FLUSH, 0, 0, 0);
+
+        tell("hold\n");
+        lun_submit(q, io);
+        eventually(tell("held\n") == 1);
+        if (fails_first) {
+            tell("fail 28\n"); /* ENOSPC */
+            eventually(poll(&completed, 1, 0) == 1);
+            lun_abandon(io);
+        } else {
+            lun_abandon(io);
+            tell("fail 28\n");
+        }
+        eventually(flushes_count(lun_flushes(l)) == 1 + fails_first);
+    }
+    lun_queue_destroy(q);
     assert_int_equal(lun_destroy(l, soon()), 0);
 }
 
@@ -829,6 +860,7 @@ main(void)
         test(test_thread_can_exit_file),
         test(test_thread_can_exit_loop),
         test(test_unsent_writes_are_never_sent),
+        test(test_error_of_an_abandoned_flush_is_kept),
         test(test_zeroes_stop_when_abandoned),
         test(test_zeroes_are_written_where_fallocate_is_refused),
         test(test_extents_are_all_data_where_nobody_knows),
