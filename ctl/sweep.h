@@ -12,7 +12,7 @@
  *     (writes_starved; sooner without a scheduler), and the queue holds 256
  *     (nr_requests).  So SWEEP_READS follow, one after the other.
  *
- * All read sector 0, by which plugin/ublk.c recognises them.
+ * All read sector 0, by which plugin/ublk_thread.c recognises them.
  *
  * This holds if it was the same connection all the time (nbd takes another one
  * when the LUN has grown), with the defaults of those settings, and for writes

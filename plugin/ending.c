@@ -27,6 +27,7 @@
 #include "plugin/clients.h"
 #include "plugin/door.h"
 #include "plugin/front.h"
+#include "plugin/ublk.h"
 
 #define NOTICE_MS 200 /* for nbdkit to notice that a client has gone */
 #define ANSWER_MS 100 /* for requests in flight to be answered */
@@ -127,6 +128,7 @@ hand_over(void)
     ending = true;
     flushes = lun_flushes(router_own_lun(door_router()));
     pthread_mutex_unlock(&end_lock);
+    ublk_seal();
     clients_hand_over();
     /* VMs that are left without a disk are told of until it is served again. */
     if (clients_count(&alive) > 0)

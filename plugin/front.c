@@ -74,6 +74,7 @@ leave_router(struct front *f)
     LIST_REMOVE(f, entry);
     pthread_cond_broadcast(&moved);
     loop_destroy(f->loop);
+    f->loop = NULL;
 }
 
 static void
@@ -88,7 +89,7 @@ serve_router(struct front *f)
         if (now != FRONT_SERVE && f->in_flight == 0)
             break;
         watchdog_turn(&w);
-        f->turn(now);
+        f->turn(f, now);
     }
     watchdog_leave(&w);
 }
@@ -113,6 +114,14 @@ wake_all_locked(void)
     pthread_cond_broadcast(&moved);
     LIST_FOREACH(f, &joined, entry)
     lun_queue_interrupt(loop_queue(f->loop));
+}
+
+void
+front_wake(struct front *f)
+{
+    SCOPED_LOCK(&lock);
+    if (f->loop)
+        lun_queue_interrupt(loop_queue(f->loop));
 }
 
 void

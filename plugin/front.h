@@ -24,7 +24,7 @@ struct front_request {
 
 struct front {
     /* Set by the owner, and called in its thread. */
-    void (*turn)(enum front_order order); /* as loop_poll describes */
+    void (*turn)(struct front *f, enum front_order order); /* see loop_poll */
     void (*completed)(struct front_request *r, int answer);
 
     /* Valid during those calls. */
@@ -45,6 +45,9 @@ void front_run(struct front *f);
 /* front_stop - make front_run return when nothing is in flight.  threads: any
  */
 void front_stop(struct front *f);
+
+/* front_wake - make f take a turn, as soon as it has a router.  threads: any */
+void front_wake(struct front *f);
 
 /* front_submit - as loop_submit; f->completed is called with the result. */
 void front_submit(struct front *f, struct front_request *r);

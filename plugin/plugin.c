@@ -394,9 +394,16 @@ peer_pid(void)
 static int
 serve_device(const struct ublk_device *d)
 {
+    unsigned threads;
+
     if (nbdkit_peer_uid() != 0 && nbdkit_peer_uid() != geteuid())
         return -EPERM;
-    return has_option("--filter", 0) ? -EOPNOTSUPP : ublk_serve(d);
+    if (has_option("--filter", 0))
+        return -EOPNOTSUPP;
+    door_enter();
+    threads = parameters.lun->ublk_threads;
+    door_leave();
+    return ublk_serve(d, threads);
 }
 
 /* detour-device asks for it in the name of the export: common/ublk.h. */

@@ -385,7 +385,7 @@ resume_clients(uint64_t retry_ms)
 }
 
 static void
-turn(enum front_order order)
+turn(struct front *f, enum front_order order)
 {
     struct connection *c;
     uint64_t retry_ms;
@@ -393,7 +393,7 @@ turn(enum front_order order)
     if (order == FRONT_STOP)
         close_all();
     poll_clients(order == FRONT_SERVE);
-    loop_turn(s.front.loop, 0);
+    loop_turn(f->loop, 0);
     TAILQ_FOREACH(c, &s.connections, entry) {
         socket_collect_statuses(c);
         socket_send(c);

@@ -60,6 +60,8 @@ struct config_timers {
     unsigned slow_window;
 };
 
+#define CONFIG_UBLK_THREADS_MAX 16
+
 struct config_lun {
     char *name;   /* letters, digits, '.', '_' and '-'; at most CONFIG_NAME_MAX,
                      and the first is a letter or a digit; so are hosts' names */
@@ -69,6 +71,7 @@ struct config_lun {
     enum config_reserve reserve;
     enum config_driver driver;
     bool ublk_deep;
+    unsigned ublk_threads; /* 0: by the number of processors */
     bool readonly;
     char *chap_user;        /* iscsi only, or NULL */
     char *chap_secret_file; /* iscsi only, or NULL */

@@ -100,6 +100,7 @@ static const struct config_key lun_keys[] = {
     {NAMED(struct config_lun, driver), .read = config_value_choice,
      .choices = &drivers},
     LUN_KEY(ublk_deep, config_value_bool),
+    LUN_NUMBER(ublk_threads, 0, CONFIG_UBLK_THREADS_MAX),
     LUN_KEY(path_fence, config_value_bool),
     LUN_KEY(reconnect, config_value_bool),
     LUN_KEY(readonly, config_value_bool),

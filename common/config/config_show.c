@@ -97,6 +97,7 @@ show_source(const struct shower *s, const struct config_section *section,
 }
 
 /* Only detour-device reads driver and ublk_deep, so a change needs no reload.
+ * Nor can a reload change ublk_threads.
  * Two defaults are left out to keep the digest of older versions. */
 static bool
 is_in_digest(const struct config_key *k, const char *value)
@@ -105,7 +106,9 @@ is_in_digest(const struct config_key *k, const char *value)
         return strcmp(value, "auto") != 0;
     if (strcmp(k->name, "reconnect") == 0)
         return strcmp(value, "yes") != 0;
-    return strcmp(k->name, "driver") != 0 && strcmp(k->name, "ublk_deep") != 0;
+    return strcmp(k->name, "driver") != 0 &&
+           strcmp(k->name, "ublk_deep") != 0 &&
+           strcmp(k->name, "ublk_threads") != 0;
 }
 
 static void

@@ -381,7 +381,7 @@ wait_for_news(void)
 }
 
 static void
-turn(enum front_order order)
+turn(struct front *f, enum front_order order)
 {
     bool serves;
 
@@ -392,7 +392,7 @@ turn(enum front_order order)
         unpark();
     serves = order == FRONT_SERVE && vhost.vm && vuser_may_run(&vhost.device);
     own.turn_ms = serves ? take_requests() : CLOCK_NEVER;
-    if (loop_turn(vhost.front.loop, 0) > 0 && own.turn_ms != CLOCK_NEVER)
+    if (loop_turn(f->loop, 0) > 0 && own.turn_ms != CLOCK_NEVER)
         own.turn_ms = 0; /* memory was freed */
     if (vhost.vm && vhost.device.guest.lost)
         disconnect(vhost.vm, "its memory file was truncated");

@@ -21,12 +21,14 @@ KERNEL_PRELOAD=$BUILD/tests/tools/fastclock.so
 
 # configure SWITCH-LIMIT PATH-FENCE - the default timers, but a short hold-down.
 configure() {
-    local h
+    local h deep
     LAB_LUN_CONFIG=$'failback_after = 1s\nfailback_max = 2s\nfailback_jitter = 100ms'
     LAB_LUN_CONFIG+=$'\nswitch_limit = '$1$'\npath_fence = '$2
     for h in "${LAB_HOSTS[@]}"; do
-        # Host c has the ordinary kind of ublk device.
-        LAB_UBLK_DEEP=${KERNEL_UBLK:+${h#c}} host_config "$h"
+        # Host c has the ordinary kind of ublk device.  Only that kind can have several threads.
+        deep=${KERNEL_UBLK:+${h#c}}
+        [[ ! ${LAB_UBLK_THREADS-} ]] || deep=
+        LAB_UBLK_DEEP=$deep host_config "$h"
     done
 }
 

@@ -113,7 +113,7 @@ run_scenario() {
     ended=
     boot_run "$SCENARIO_LIMIT" heard \
         "GHOST_ROUNDS=${GHOST_ROUNDS:-2} LAB_DRIVER=${LAB_DRIVER-} \
-            LAB_SOCKET=${LAB_SOCKET:-both} \
+            LAB_SOCKET=${LAB_SOCKET:-both} LAB_UBLK_THREADS=${LAB_UBLK_THREADS-} \
             LAB_KILLS=${LAB_KILLS-} LAB_UPGRADES=${LAB_UPGRADES-} \
             BENCH_ROUNDS=${BENCH_ROUNDS:-5} \
             sh /lab/tests/lab/inside/run.sh $1 $limit"

@@ -60,7 +60,8 @@ crl = ${LAB_CRL:-$LAB_DIR/pki/ca-crl.pem}
 device = ${LAB_DEVICE[$host]-$(lun_device 1)}
 fence = $fence
 $LAB_LUN_CONFIG${LAB_UBLK_DEEP:+
-ublk_deep = yes}
+ublk_deep = yes}${LAB_UBLK_THREADS:+
+ublk_threads = $LAB_UBLK_THREADS}
 EOF
     } >"$dir/detour.conf"
 }

@@ -13,6 +13,7 @@ BOOT_PID=
 BOOT_TO=
 BOOT_FROM=
 BOOT_MEMORY=${BOOT_MEMORY:-768} # MiB
+BOOT_CPUS=${BOOT_CPUS:-1}       # they take turns, unless BOOT_CLOCK is empty
 
 # 5 s with the kernel uncompressed (PVH) instead of 10; without address
 # randomisation user space costs half as much under TCG.
@@ -42,7 +43,7 @@ boot_start() {
     # KVM may be there and not be able to run this kernel: never by itself.
     # shellcheck disable=SC2086,SC2116 # words; a line
     "$GUEST_QEMU" -accel tcg $BOOT_CLOCK -M pc -cpu "$BOOT_CPU" \
-        -m "$BOOT_MEMORY" -nodefaults -display none -no-reboot \
+        -smp "$BOOT_CPUS" -m "$BOOT_MEMORY" -nodefaults -display none -no-reboot \
         -serial "file:$1/console" -kernel "$GUEST_VMLINUX" -initrd "$2" \
         -append "$(echo $BOOT_APPEND)" -device virtio-serial \
         -chardev "pipe,id=port,path=$1/guest" \

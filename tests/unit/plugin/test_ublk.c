@@ -8,6 +8,7 @@
 #include <malloc.h>
 #include <sys/mman.h>
 #include <sys/socket.h>
+#include <sys/utsname.h>
 #include <sys/wait.h>
 
 #include "common/scoped.h"
@@ -27,16 +28,20 @@
 
 static struct {
     struct ublk_request *asked; /* a page; NULL: nobody has the device */
-    atomic_uint *tail;          /* of the ring's completions */
+    atomic_uint *tail[DEPTH];   /* of the completions in that slot's ring */
     int ours[DEPTH], theirs[DEPTH];
     char *data[DEPTH];
     atomic_int result[DEPTH];
-    unsigned fetched_at_once;
-    atomic_bool refuses; /* each fetch, with EBADF */
-    int file;            /* the data of a deep device */
+    atomic_uint fetched_at_once;
+    atomic_bool stalls[DEPTH]; /* that slot's thread, after its next answer */
+    atomic_int rings_left;     /* then one cannot be created */
+    int opened;                /* the plugin's descriptor */
+    atomic_uint refuses;       /* a bit for each slot whose fetch gets EBADF */
+    int file;                  /* the data of a deep device */
 } driver;
 
 static atomic_int connections, saved;
+static unsigned threads;
 
 static char lun_name[] = "disk";
 static const struct config_lun section = {.name = lun_name};
@@ -55,13 +60,34 @@ void *__wrap_mmap(void *addr, size_t len, int prot, int flags, int fd,
                   off_t offset);
 int __real_io_uring_submit(struct io_uring *ring);
 int __wrap_io_uring_submit(struct io_uring *ring);
+int __real_io_uring_queue_init(unsigned n, struct io_uring *ring,
+                               unsigned flags);
+int __wrap_io_uring_queue_init(unsigned n, struct io_uring *ring,
+                               unsigned flags);
+int __wrap_uname(struct utsname *system);
+
+int
+__wrap_uname(struct utsname *system)
+{
+    *system = (struct utsname){.release = "6.16.0"};
+    return 0;
+}
+
+int
+__wrap_io_uring_queue_init(unsigned n, struct io_uring *ring, unsigned flags)
+{
+    if (driver.rings_left-- == 0)
+        return -EMFILE;
+    return __real_io_uring_queue_init(n, ring, flags);
+}
 
 int
 __wrap_open(const char *path, int flags, ...)
 {
     if (strcmp(path, "/dev/ublkc3") != 0)
         return __real_open(path, flags, 0);
-    return fcntl(driver.file, F_DUPFD_CLOEXEC, 0);
+    driver.opened = fcntl(driver.file, F_DUPFD_CLOEXEC, 0);
+    return driver.opened;
 }
 
 void *
@@ -82,17 +108,19 @@ static void
 wait_for_request(struct io_uring_sqe *sqe, const struct ublk_command *c)
 {
     static char byte;
+    bool refused = driver.refuses & (1U << c->tag);
+    uint64_t user_data = sqe->user_data;
 
     memset(sqe, 0, sizeof *sqe); /* newer liburing leaves the command in it */
-    io_uring_prep_read(sqe, driver.refuses ? -1 : driver.theirs[c->tag], &byte,
-                       1, 0);
-    io_uring_sqe_set_data64(sqe, c->tag);
+    io_uring_prep_read(sqe, refused ? -1 : driver.theirs[c->tag], &byte, 1, 0);
+    io_uring_sqe_set_data64(sqe, user_data);
 }
 
 int
 __wrap_io_uring_submit(struct io_uring *ring)
 {
-    unsigned fetched = 0;
+    unsigned fetched = 0, tag = 0;
+    int e;
 
     for (unsigned i = *ring->sq.khead; i != ring->sq.sqe_tail; i++) {
         struct io_uring_sqe *sqe = &ring->sq.sqes[i & ring->sq.ring_mask];
@@ -109,16 +137,21 @@ __wrap_io_uring_submit(struct io_uring *ring)
         }
         wait_for_request(sqe, &c);
         driver.data[c.tag] = (char *)(uintptr_t)c.addr;
-        if (answers)
-            atomic_store(&driver.result[c.tag], c.result);
-        else
+        tag = c.tag;
+        if (answers) {
+            assert_ptr_equal(driver.tail[tag], ring->cq.ktail);
+            atomic_store(&driver.result[tag], c.result);
+        } else {
+            driver.tail[tag] = (atomic_uint *)ring->cq.ktail;
             fetched++;
+        }
     }
-    if (fetched) {
+    if (fetched)
         driver.fetched_at_once = fetched;
-        driver.tail = (atomic_uint *)ring->cq.ktail;
-    }
-    return __real_io_uring_submit(ring);
+    e = __real_io_uring_submit(ring);
+    while (driver.stalls[tag])
+        usleep(1000);
+    return e;
 }
 
 static void
@@ -128,7 +161,7 @@ ask(unsigned tag, uint32_t op, uint64_t offset, uint32_t bytes)
         .op = op, .sectors = bytes / 512, .first_sector = offset / 512};
     atomic_store(&driver.result[tag], NOT_YET);
     /* The kernel's release, which the thread sanitizer does not see. */
-    atomic_fetch_add(driver.tail, 0);
+    atomic_fetch_add(driver.tail[tag], 0);
     assert_int_equal(write(driver.ours[tag], "", 1), 1);
 }
 
@@ -144,7 +177,7 @@ answer_to(unsigned tag, uint32_t op, uint64_t offset, uint32_t bytes)
 static void
 end_device(void)
 {
-    driver.refuses = true;
+    driver.refuses = ~0U;
     for (unsigned i = 0; i < DEPTH; i++)
         assert_int_equal(answer_to(i, UBLK_FLUSH, 0, 0), 0);
 }
@@ -191,6 +224,8 @@ setup_device(void **state)
 
     memset(&driver, 0, sizeof driver);
     driver.file = memfd_create("ublkc3", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+    driver.rings_left = -1;
+    threads = 1;
     available = 60 << 20;
     atomic_store(&saved, 0);
     for (unsigned i = 0; i < DEPTH; i++) {
@@ -205,9 +240,21 @@ setup_device(void **state)
     return e;
 }
 
+/* Each slot has a thread. */
+static int
+setup_threads(void **state)
+{
+    int e = setup_device(state);
+
+    threads = DEPTH;
+    return e;
+}
+
 static int
 teardown_device(void **state)
 {
+    for (unsigned i = 0; i < DEPTH; i++)
+        driver.stalls[i] = false;
     ublk_end();
     assert_int_equal(atomic_load(&connections), 0);
     for (unsigned i = 0; i < DEPTH; i++) {
@@ -244,8 +291,8 @@ static void
 test_ublk_serves_what_the_kernel_asks(void **state)
 {
     (void)state;
-    assert_int_equal(ublk_serve(&device), 0);
-    assert_int_equal(driver.fetched_at_once, DEPTH);
+    assert_int_equal(ublk_serve(&device, threads), 0);
+    assert_int_equal(driver.fetched_at_once, DEPTH / threads);
     assert_int_equal(atomic_load(&connections), 1);
     memset(driver.data[1], 'x', KiB);
     assert_int_equal(answer_to(1, UBLK_WRITE | UBLK_OP_FUA, 4096, KiB), KiB);
@@ -256,7 +303,7 @@ test_ublk_serves_what_the_kernel_asks(void **state)
     assert_int_equal(answer_to(0, UBLK_DISCARD, 8192, KiB), 0);
     assert_int_equal(t.ios[3].op, LUN_TRIM);
     assert_int_equal(answer_to(0, 99, 0, 0), -EOPNOTSUPP);
-    assert_int_equal(ublk_serve(&device), 0); /* it is, already */
+    assert_int_equal(ublk_serve(&device, threads), 0); /* it is, already */
 }
 
 static void
@@ -264,7 +311,7 @@ test_ublk_errors_are_the_block_layers(void **state)
 {
     (void)state;
     ANSWERS({.error = -ENODATA}, {.error = -ENOSPC}, {.error = -ENOSPC});
-    assert_int_equal(ublk_serve(&device), 0);
+    assert_int_equal(ublk_serve(&device, threads), 0);
     assert_int_equal(answer_to(0, UBLK_READ, 0, KiB), -EIO);
     assert_int_equal(answer_to(0, UBLK_WRITE, 0, KiB), -ENOSPC);
     assert_int_equal(answer_to(0, UBLK_FLUSH, 0, 0), -ENOSPC);
@@ -281,7 +328,7 @@ test_ublk_writes_zeroes_where_the_lun_cannot(void **state)
 
     (void)state;
     ANSWERS({.error = -EOPNOTSUPP});
-    assert_int_equal(ublk_serve(&device), 0);
+    assert_int_equal(ublk_serve(&device, threads), 0);
     memset(t.disk, 'x', sizeof t.disk);
     assert_int_equal(answer_to(0, UBLK_ZERO, begin, (uint32_t)(end - begin)),
                      0);
@@ -299,7 +346,7 @@ test_ublk_slot_gets_a_whole_new_buffer_after_a_hang(void **state)
     (void)state;
     ANSWERS({.error = HANGS});
     memset(t.disk, 'x', sizeof t.disk);
-    assert_int_equal(ublk_serve(&device), 0);
+    assert_int_equal(ublk_serve(&device, threads), 0);
     ask(0, UBLK_READ, 0, KiB);
     eventually(LOCKED(&t.gate.lock, t.gate.inside) == 1 && t.nios == 1);
     assert_ptr_equal(t.ios[0].data, driver.data[0]);
@@ -316,7 +363,7 @@ static void
 test_ublk_requests_wait_while_the_lun_is_left(void **state)
 {
     (void)state;
-    assert_int_equal(ublk_serve(&device), 0);
+    assert_int_equal(ublk_serve(&device, threads), 0);
     assert_int_equal(answer_to(0, UBLK_READ, 0, KiB), KiB);
     assert_true(fronts_leave_lun(PATIENCE_MS));
     assert_int_equal(t.queues_made, t.queues_gone);
@@ -333,7 +380,7 @@ test_ublk_device_that_comes_meanwhile_waits_too(void **state)
 {
     (void)state;
     assert_true(fronts_leave_lun(PATIENCE_MS));
-    assert_int_equal(ublk_serve(&device), 0);
+    assert_int_equal(ublk_serve(&device, threads), 0);
     ask(1, UBLK_READ, 0, KiB);
     usleep(20000);
     assert_int_equal(t.queues_made, 0);
@@ -346,7 +393,7 @@ test_ublk_lun_is_not_left_under_a_request(void **state)
 {
     (void)state;
     gate_hold(&t.gate);
-    assert_int_equal(ublk_serve(&device), 0);
+    assert_int_equal(ublk_serve(&device, threads), 0);
     ask(1, UBLK_WRITE, 0, KiB);
     eventually(!gate_still(&t.gate, 0) ||
                LOCKED(&t.gate.lock, t.gate.held) == 1);
@@ -366,8 +413,8 @@ test_ublk_device_that_ends_lets_another_one_come(void **state)
     struct ublk_device other = {4, DEPTH, 4096};
 
     (void)state;
-    assert_int_equal(ublk_serve(&device), 0);
-    assert_int_equal(ublk_serve(&other), -EBUSY);
+    assert_int_equal(ublk_serve(&device, threads), 0);
+    assert_int_equal(ublk_serve(&other, threads), -EBUSY);
     end_device();
     eventually(atomic_load(&connections) == 0);
 }
@@ -376,10 +423,10 @@ static void
 test_ublk_driver_that_refuses_is_left(void **state)
 {
     (void)state;
-    driver.refuses = true;
-    assert_int_equal(ublk_serve(&device), -EBADF);
-    driver.refuses = false;
-    assert_int_equal(ublk_serve(&device), 0);
+    driver.refuses = ~0U;
+    assert_int_equal(ublk_serve(&device, threads), -EBADF);
+    driver.refuses = 0;
+    assert_int_equal(ublk_serve(&device, threads), 0);
     assert_int_equal(answer_to(0, UBLK_READ, 0, KiB), KiB);
 }
 
@@ -392,10 +439,10 @@ test_ublk_held_is_dropped_with_the_device(void **state)
 
     (void)state;
     gate_hold(&t.gate);
-    assert_int_equal(ublk_serve(&device), 0);
+    assert_int_equal(ublk_serve(&device, threads), 0);
     ask(1, UBLK_WRITE, 0, KiB);
     eventually(LOCKED(&t.gate.lock, t.gate.held) == 1);
-    assert_int_equal(ublk_serve(&none), 0);
+    assert_int_equal(ublk_serve(&none, threads), 0);
     usleep(20000);
     gate_open_local(&t.gate, 1);
     eventually(atomic_load(&connections) == 0);
@@ -413,11 +460,11 @@ test_ublk_zeroes_end_with_the_device(void **state)
     t.peer_is_slow = true;
     t.limits.can_zero = false;
     gate_open_peer(&t.gate, 1, the_session);
-    assert_int_equal(ublk_serve(&device), 0);
+    assert_int_equal(ublk_serve(&device, threads), 0);
     ask(1, UBLK_ZERO, 0, 200 * KiB);
     eventually(t.call);
     assert_int_equal(t.call->command.op, LUN_WRITE);
-    assert_int_equal(ublk_serve(&none), 0);
+    assert_int_equal(ublk_serve(&none, threads), 0);
     usleep(20000);
     t.peer_is_slow = false;
     t.call->done(t.call, 0, true);
@@ -439,7 +486,7 @@ test_ublk_deep_failed_copy_is_left_to_the_next_plugin(void **state)
 
         if (plugin == 0) {
             setenv("CMOCKA_TEST_ABORT", "1", true);
-            assert_int_equal(ublk_serve(&deep), 0);
+            assert_int_equal(ublk_serve(&deep, threads), 0);
             answer_to(1, op, 0, KiB);
             _exit(EXIT_SUCCESS);
         }
@@ -455,11 +502,11 @@ queue_a_write_without_a_buffer(void)
     assert_int_equal(ftruncate(driver.file, UBLK_DATA_AT(DEPTH)), 0);
     assert_int_equal(pwrite(driver.file, "x", 1, UBLK_DATA_AT(1)), 1);
     gate_hold(&t.gate);
-    assert_int_equal(ublk_serve(&deep), 0);
+    assert_int_equal(ublk_serve(&deep, threads), 0);
     ask(0, UBLK_WRITE, 0, 64 * KiB);
     eventually(LOCKED(&t.gate.lock, t.gate.held) == 1);
     ask(1, UBLK_WRITE, 0, 64 * KiB);
-    eventually(atomic_load(driver.tail) == 2);
+    eventually(atomic_load(driver.tail[0]) == 2);
 }
 
 /* The older write may be that of a killed VM. */
@@ -472,7 +519,7 @@ test_ublk_deep_small_write_passes_none_that_it_overlaps(void **state)
     queue_a_write_without_a_buffer();
     assert_int_equal(pwrite(driver.file, "y", 1, UBLK_DATA_AT(2)), 1);
     ask(2, UBLK_WRITE, 0, KiB);
-    eventually(atomic_load(driver.tail) == 3);
+    eventually(atomic_load(driver.tail[0]) == 3);
     usleep(20000);
     gate_open_local(&t.gate, 1);
     eventually(driver.result[1] == 64 * KiB && driver.result[2] == KiB);
@@ -490,7 +537,7 @@ test_ublk_deep_only_the_sweep_waits_behind_a_large_write(void **state)
     (void)state;
     queue_a_write_without_a_buffer();
     ask(2, UBLK_READ, 0, KiB);
-    eventually(atomic_load(driver.tail) == 3);
+    eventually(atomic_load(driver.tail[0]) == 3);
     usleep(20000);
     assert_int_equal(LOCKED(&t.gate.lock, t.gate.held), 1);
     ask(3, UBLK_READ, KiB, KiB);
@@ -499,6 +546,121 @@ test_ublk_deep_only_the_sweep_waits_behind_a_large_write(void **state)
     eventually(atomic_load(&driver.result[2]) == KiB);
     assert_int_equal(pread(driver.file, &byte, 1, UBLK_DATA_AT(2)), 1);
     assert_int_equal(byte, 'x');
+}
+
+static void
+test_ublk_threads_follow_the_host_and_the_key(void **state)
+{
+    const struct ublk_device usual = {3, 128, 256 * KiB};
+
+    (void)state;
+    assert_int_equal(ublk_count_threads(&usual, 0, "6.17.2-1-pve", 2), 1);
+    assert_int_equal(ublk_count_threads(&usual, 0, "6.17.2-1-pve", 16), 2);
+    assert_int_equal(ublk_count_threads(&usual, 0, "7.0.0", 256), 4);
+    assert_int_equal(ublk_count_threads(&usual, 8, "6.16.0", 1), 8);
+    assert_int_equal(ublk_count_threads(&usual, 1, "10.1.0", 64), 1);
+    assert_int_equal(ublk_count_threads(&usual, 4, "6.15.11", 64), 1);
+    assert_int_equal(ublk_count_threads(&usual, 4, "6.8.12-4-pve", 64), 1);
+    assert_int_equal(ublk_count_threads(&usual, 4, "6.1.0-56-amd64", 64), 1);
+    assert_int_equal(ublk_count_threads(&deep, 4, "7.0.0", 64), 1);
+    assert_int_equal(ublk_count_threads(&device, 16, "7.0.0", 64), DEPTH);
+}
+
+static void
+stall_thread_of(unsigned tag)
+{
+    driver.stalls[tag] = true;
+    assert_int_equal(answer_to(tag, UBLK_READ, KiB, KiB), KiB);
+}
+
+/* detourctl settled would not know of that write.  The gate holds it at the end. */
+static void
+test_ublk_sweep_waits_for_a_write_in_another_ring(void **state)
+{
+    struct gate_request older = {.writes = true, .offset = KiB, .count = KiB};
+
+    (void)state;
+    assert_int_equal(gate_try(&t.gate, &older, 0), 0);
+    assert_int_equal(ublk_serve(&device, threads), 0);
+    stall_thread_of(1);
+    ask(1, UBLK_WRITE, KiB, KiB);
+    ask(0, UBLK_READ, 0, KiB);
+    usleep(100000);
+    assert_int_equal(answer_to(2, UBLK_READ, KiB, KiB), KiB);
+    assert_int_equal(atomic_load(&driver.result[0]), NOT_YET);
+    driver.stalls[1] = false;
+    eventually(atomic_load(&driver.result[0]) == KiB);
+    assert_int_equal(LOCKED(&t.gate.lock, t.gate.held), 1);
+    gate_finish(&t.gate, &older);
+    eventually(atomic_load(&driver.result[1]) == KiB);
+}
+
+static void
+test_ublk_sweep_at_the_barrier_survives_a_reload(void **state)
+{
+    (void)state;
+    assert_int_equal(ublk_serve(&device, threads), 0);
+    stall_thread_of(1);
+    ask(0, UBLK_READ, 0, KiB);
+    usleep(20000);
+    assert_false(fronts_leave_lun(0));
+    driver.stalls[1] = false;
+    assert_true(fronts_leave_lun(PATIENCE_MS));
+    fronts_join_lun(router, &section);
+    eventually(atomic_load(&driver.result[0]) == KiB);
+}
+
+static void
+test_ublk_loss_fails_one_flush_of_any_thread(void **state)
+{
+    (void)state;
+    assert_int_equal(ublk_serve(&device, threads), 0);
+    for (unsigned tag = 0; tag < DEPTH; tag++) {
+        flushes_lose(&t.flushes, -EIO);
+        assert_int_equal(answer_to(tag, UBLK_FLUSH, 0, 0), -EIO);
+        assert_int_equal(answer_to((tag + 1) % DEPTH, UBLK_FLUSH, 0, 0), 0);
+    }
+}
+
+static void
+test_ublk_no_thread_serves_if_one_is_refused(void **state)
+{
+    (void)state;
+    driver.refuses = 1U << 2;
+    assert_int_equal(ublk_serve(&device, threads), -EBADF);
+    assert_int_equal(t.queues_made, 0);
+    assert_int_equal(fcntl(driver.opened, F_GETFD), -1);
+}
+
+static void
+test_ublk_one_thread_serves_if_rings_run_out(void **state)
+{
+    (void)state;
+    driver.rings_left = DEPTH - 1;
+    assert_int_equal(ublk_serve(&device, threads), 0);
+    assert_int_equal(driver.fetched_at_once, DEPTH);
+    for (unsigned tag = 0; tag < DEPTH; tag++)
+        assert_int_equal(answer_to(tag, UBLK_READ, 0, KiB), KiB);
+}
+
+static void
+test_ublk_device_is_closed_when_any_thread_ends(void **state)
+{
+    (void)state;
+    assert_int_equal(ublk_serve(&device, threads), 0);
+    driver.refuses = 1U << 2;
+    assert_int_equal(answer_to(2, UBLK_FLUSH, 0, 0), 0);
+    eventually(atomic_load(&connections) == 0);
+    assert_int_equal(fcntl(driver.opened, F_GETFD), -1);
+}
+
+static void
+test_ublk_plugin_that_exits_takes_no_device(void **state)
+{
+    (void)state;
+    ublk_seal();
+    assert_int_equal(ublk_serve(&device, threads), -ESHUTDOWN);
+    assert_int_equal(driver.fetched_at_once, 0);
 }
 
 /* returns: how many buffers p gives at once */
@@ -538,6 +700,10 @@ test_ublk_pool_follows_the_memory_and_the_load(void **state)
 
 #define UBLK(name)                                                             \
     cmocka_unit_test_setup_teardown(name, setup_device, teardown_device)
+#define THREADS(name)                                                          \
+    {                                                                          \
+#name " (threads)", name, setup_threads, teardown_device, NULL         \
+    }
 
 int
 main(void)
@@ -560,6 +726,19 @@ main(void)
         UBLK(test_ublk_deep_small_write_passes_none_that_it_overlaps),
         UBLK(test_ublk_deep_only_the_sweep_waits_behind_a_large_write),
         cmocka_unit_test(test_ublk_pool_follows_the_memory_and_the_load),
+        cmocka_unit_test(test_ublk_threads_follow_the_host_and_the_key),
+        THREADS(test_ublk_serves_what_the_kernel_asks),
+        THREADS(test_ublk_requests_wait_while_the_lun_is_left),
+        THREADS(test_ublk_device_that_comes_meanwhile_waits_too),
+        THREADS(test_ublk_lun_is_not_left_under_a_request),
+        THREADS(test_ublk_sweep_waits_for_a_write_in_another_ring),
+        THREADS(test_ublk_sweep_at_the_barrier_survives_a_reload),
+        THREADS(test_ublk_loss_fails_one_flush_of_any_thread),
+        THREADS(test_ublk_no_thread_serves_if_one_is_refused),
+        THREADS(test_ublk_one_thread_serves_if_rings_run_out),
+        THREADS(test_ublk_device_is_closed_when_any_thread_ends),
+        /* The seal stays, so this comes last. */
+        THREADS(test_ublk_plugin_that_exits_takes_no_device),
     };
 
     if (skips_without_io_uring())
