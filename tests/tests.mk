@@ -12,7 +12,7 @@ LOADED    := tests/tools/liar.c tests/tools/holdwrites.c tests/tools/fastclock.c
 TOOLS     := $(patsubst %.c,$(BUILD)/%,$(filter-out $(LOADED),\
              $(wildcard tests/tools/*.c))) $(patsubst %.c,$(BUILD)/%.so,$(LOADED))
 TOOLS     += $(BUILD)/tests/vhost/nbdkit-vhost-plugin.so
-BENCH     := $(addprefix $(BUILD)/tests/bench/,tls-stream requests vhost-load)
+BENCH     := $(addprefix $(BUILD)/tests/bench/,tls-stream requests vhost-load busy-vms locks.so)
 
 # The parts of large tools, apart from their options, for unit tests too.
 TOOL_LIBS := $(BUILD)/libblockcheck.a $(BUILD)/libarray.a
@@ -89,6 +89,9 @@ $(BUILD)/tests/bench/vhost-load: $(BUILD)/tests/vhost/driver.o
 $(BUILD)/tests/bench/requests $(BUILD)/tests/bench/vhost-load: %: %.o $(LIBS)
 	$(call step,LD) $(LINK) -o $@ $(filter %.o,$^) -Wl,--start-group $(LIBS) -Wl,--end-group \
 	  $(call pkg_libs,$(filter-out nbdkit,$(DEPS_all)))
+
+$(BUILD)/tests/bench/locks.so: $(BUILD)/tests/bench/locks.o
+	$(call step,LD) $(LINK) -shared -o $@ $< -ldl
 
 $(BUILD)/tests/bench/%: $(BUILD)/tests/bench/%.o $(BUILD)/libcommon.a
 	$(call step,LD) $(LINK) -o $@ $^ $(call pkg_libs,openssl $(DEPS_common))

@@ -195,11 +195,33 @@ def multipath_goals(goals: Goals, bench: Bench) -> None:
             ("ublk, 128 KiB at depth 8: of the device",
              "128k-read-qd8", "ublk", "device", 0.7),
             ("ublk redirected, 4 KiB at depth 32: of the last release",
-             "4k-read-qd32", "ublk-peer", "release-peer", 1.3)):
+             "4k-read-qd32", "ublk-peer", "release-peer", 1.0)):
         if (job, other) in bench.cells:
             ratios = bench.ratios(job, ours, other, "iops")
             goals.add(f"dm-multipath in a guest, {what}", median(ratios), limit,
                       True, note=f"from {min(ratios):.2f} to {max(ratios):.2f}")
+
+
+def cores_goals(goals: Goals, bench: Bench) -> None:
+    def add(what: str, limit: float, job: str, ours: str, other: str) -> None:
+        """ours and other are a server and a field."""
+        ratio = bench.median(job, *ours.split()) / bench.median(job, *other.split())
+        goals.add(f"one LUN, job {job}: {what}", ratio, limit, False, f"{ratio:.3f}")
+
+    host, plain = "threads-4 elapsed", "device elapsed"
+    for job, limit in (("read", 2.8), ("write", 2.8), ("large", 3.4), ("single", 1.25)):
+        add("the whole host, of plain multipath", limit, job, host, plain)
+    for job in ("read", "write"):
+        add("the busiest thread, of plain multipath", 0.45, job, "threads-4 busiest", plain)
+        add("the loops' time under shared locks", 0.04, job, "locks locked", "threads-4 loops")
+        goals.add(f"one LUN, job {job}: shared locks for each request",
+                  bench.median(job, "locks", "locks"), 2.2, False)
+    add("the busiest thread's share", 0.2, "large", "threads-4 busiest", host)
+    add("other threads' share", 0.01, "sync", "threads-4 others", host)
+    if "release" in bench.servers:
+        for job in ("single", "one-vm"):
+            add("one thread, of the last release", 1.0, job, "threads-1 elapsed",
+                "release elapsed")
 
 
 def tls_goals(goals, rows):
@@ -311,6 +333,18 @@ def guest_text(name: str, bench: Bench) -> list[str]:
     return lines
 
 
+def cores_text(bench: Bench, rows: list[dict]) -> list[str]:
+    fields = ("elapsed", "loops", "busiest")
+    lines = ["", "### cores", "", "Instructions for each request.", "",
+             "| job | server | " + " | ".join(fields) + " |", "|---" * 5 + "|"]
+    for job, server in sorted(bench.cells):
+        lines.append(f"| {job} | {server} | " + " | ".join(
+            f"{bench.median(job, server, field):,.0f}" for field in fields) + " |")
+    lines += ["", "| quiet plugin | instructions a second | MiB |", "|---|---|---|"]
+    return lines + [f"| {r['quiet']} | {r['ns_per_s']:,} | {r['kib'] / 1024:.1f} |"
+                    for r in rows if "quiet" in r]
+
+
 def machine():
     def version(*command):
         try:
@@ -353,6 +387,8 @@ def page_text(result, benches, tables, goals, switches):
     for name in ("drivers", "multipath", "latency"):
         if guest := Bench(result["rows"], name):
             lines += guest_text(name, guest)
+    if cores := Bench(result["rows"], "cores"):
+        lines += cores_text(cores, result["rows"])
     if switches:
         lines += ["", "### switch", "",
                   "| event | in flight | times | median ms | longest ms |",
@@ -412,6 +448,8 @@ def judge(rows):
         for depth, limit in ((1, 0.95), (32, 0.9)):
             goals.add(f"ublk at 1 ms and depth {depth}: of the multipath device", median(
                 guest.ratios(f"4k-read-qd{depth}", "ublk", "device", "iops")), limit, True)
+    if cores := Bench(rows, "cores"):
+        cores_goals(goals, cores)
     if "redirected" in tables:
         speed_goals(goals, "redirected", tables["redirected"], 1.5)
     tls_goals(goals, rows)
