@@ -17,6 +17,7 @@ static struct restart {
     uint64_t died, time;
     uint64_t fenced;                   /* last before the restart, or 0 */
     uint64_t warned_of, without_proxy; /* sets of hosts */
+    uint64_t keyless;                  /* likewise */
 } * restarts;
 
 static uint64_t
@@ -49,6 +50,10 @@ judge_restart(const struct vm *old, enum fault_kind cause)
     for (const struct fault *f = story.faults; f < story.faults + story.n; f++)
         if (f->kind == cause && (f->hosts & r->from->bit) && f->began)
             r->died = MIN(r->died, f->began);
+    EACH_HOST(h) {
+        if (!keys_of(h->paths, old->volume->lun))
+            r->keyless |= h->bit;
+    }
     restarts = r;
     if (BIT(cause) & POWER_FAULTS & ~BIT(REBOOT))
         control_overwrites(r->from);
@@ -84,11 +89,11 @@ restarts_between(const struct task *t, unsigned cell)
     return causes;
 }
 
-/* NVMe aborts by key only, and a host without paths gets no new one. */
+/* NVMe aborts by key only, and the sender had no new one before the restart. */
 static bool
-target_forgot_sender(const struct task *t)
+target_forgot_sender(const struct restart *r, const struct task *t)
 {
-    return site.transport == NVME && !keys_of(t->path, t->command.lun) &&
+    return site.transport == NVME && (r->keyless & t->path->host->bit) &&
            story_count(BIT(FORGET), ANY_HOST, t->command.began);
 }
 
@@ -99,7 +104,7 @@ outlasts_lease(const struct restart *r, const struct task *t)
     const struct host *peer = t->path->host;
 
     if (peer == r->from || site.fence == FENCE_DRAIN || t->aborted ||
-        target_forgot_sender(t) ||
+        target_forgot_sender(r, t) ||
         story_count(HOST_FAULTS, peer->bit, t->command.began) ||
         story_count(NETWORK_FAULTS, peer->bit | r->from->bit, r->died))
         return true;
@@ -145,7 +150,8 @@ has_lost_nvme_key(const struct restart *r, const struct task *t)
     if (site.transport != NVME)
         return false;
     if (!t->aborted)
-        return target_forgot_sender(t);
+        return !keys_of(t->path, t->command.lun) &&
+               story_count(BIT(FORGET), ANY_HOST, t->command.began);
     /* Or the proxy that knew of the abort has restarted. */
     return (r->warned_of & r->from->bit) ||
            story_count(KINDS(KILL_PROXY, STOP_PROXY) | POWER_FAULTS,

@@ -48,6 +48,6 @@ site=(seeds=5 bulk=no 'story=redirect:1+40 hang:2@2+40 lease:1@2.3+50')
 check "a peer has a dead client's write fenced" holds '!stale && others < 0.2' "${site[@]}"
 check "which would otherwise land" finds data without=left-behind "${site[@]}"
 check "a peer that an NVMe target has forgotten costs the booted host no series of fences" \
-    holds 'fences <= 4' seeds=2 transport=nvme think_ms=500 \
+    holds 'fences <= 4' seeds=5 transport=nvme think_ms=500 \
     story='redirect:1+38 cut:2@1.5+40 forget@1.7 lease:1@9+4'
 tap_end
