@@ -138,7 +138,6 @@ reboots "with detour"
 is_on "${DRIVER:-ublk}"
 is "all were active before libvirt started" "$(server a 'cat /run/volumes-at-start')" $VOLUMES
 looks_the_same "after a boot with detour"
-[[ ! ${FROM_RELEASE-} ]] || lab_end
 
 step "detour is undone" "$(init --undo); systemctl disable --now $UNITS; systemctl restart libvirtd"
 is_on mpath

@@ -65,7 +65,7 @@ check "the manual's commands create a pool" server a "$(manual)"
 check "a container starts" server a "incus storage set san volume.size=64MiB
     incus image import /root/image.tar.gz --alias guest; incus launch guest web1 --storage san </dev/null ||
     { incus info --show-log web1; false; }"
-((TAP_FAILED == 0)) || lab_end
+((TAP_FAILED == 0)) || lab_failed "the next steps depend on these"
 guest_writes "it writes"
 
 check "a peer stands by" eventually peers_serve a

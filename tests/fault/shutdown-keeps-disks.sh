@@ -106,7 +106,7 @@ users_start 1
 check "outside a shutdown, detour-hold stops no user" server a \
     "systemctl restart detour-hold; mountpoint /mnt; systemctl is-active stray"
 loses_nothing "on local paths" 1
-((TAP_FAILED == 0)) || lab_end
+((TAP_FAILED == 0)) || lab_failed "the next steps depend on these"
 
 power_on a
 users_start 2
