@@ -29,8 +29,7 @@ refused_for() {
     on "rm $1"
 }
 
-lab_up
-{ machine_boot a && on "$install; rm /var/lib/apt/lists/*_*"; } >"$LAB_DIR/log/apt" 2>&1 ||
+{ net_up && machine_boot a && on "$install; rm /var/lib/apt/lists/*_*"; } >"$LAB_DIR/log/apt" 2>&1 ||
     lab_failed "a does not get the packages"
 
 own='# Written by detourctl init, which replaces this file.'
