@@ -277,7 +277,7 @@ test_report_without_memory_is_null_or_whole(void **state)
         if (allocations < n)
             break;
         nulls += j == NULL;
-        assert_true(!j || json_object_size(j) == 13);
+        assert_true(!j || json_object_size(j) == 14);
         json_decref(j);
     }
     fail_at = 0;
