@@ -485,7 +485,7 @@ is "one partition is the host's, and one a guest's" "$(findings 'LVM|hides')$(gr
 # ---- libvirt's pools ---------------------------------------------------------
 
 pool() { put "/$1/libvirt/storage/$2.xml" "<pool type='logical'>\n<device path='$3'/>\n</pool>"; }
-fixed() { planned '[.next[] | select(.[0] == "detour-fix-pool")[1]]' "$@"; }
+fixed() { planned '[.next[] | select(.[0] == "detour-fix-pool")[1]]'; }
 pool etc defined /dev/mapper/vmstore-part1
 pool run running /dev/dm-11
 pool etc local /dev/sdb

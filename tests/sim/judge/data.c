@@ -175,7 +175,9 @@ data_write(const struct task *t)
 {
     const struct stamp *s = &t->command.stamp;
 
-    if (s->volume && s->volume->lun != t->command.lun)
+    if (!s->volume) /* the control carries no data */
+        return;
+    if (s->volume->lun != t->command.lun)
         judge_fail(WRONG_DATA, "a write of vm%d reaches another LUN",
                    number_of(s->volume));
     EACH_CELL(i, s) {
