@@ -62,10 +62,14 @@ cache() {
     check "b flushes it, after a transition of the array" is_durable 13 "h.flush()"
     array rule op=35 count=1 sense=3/0c/00 >/dev/null
     is "a failed flush reaches the VM" "$(vm "h.flush()" "h.flush()" | xargs)" "EIO ok"
+    array rule op=35 count=1 sense=5/20/00 >/dev/null
+    is "so does a refused one" "$(vm "h.flush()" "h.flush()" | xargs)" "EIO ok"
 
     restart_plugin "$RELEASE_TREE/build"
     check "the last release is redirected" eventually go_to_b
     check "its flush reaches the array too" is_durable 14 "$(put 14); h.flush()"
+    array rule op=35 count=1 sense=5/20/00 >/dev/null
+    is "a refusal is no error while no cache is reported" "$(vm "h.flush()")" ok
     restart_plugin
 
     check "grow rescans all hosts" eventually admin a grow "$LAB_LUN"

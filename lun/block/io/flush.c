@@ -35,8 +35,6 @@ flush_disk(const struct block_request *r, const char *name)
     err = disk_command(&disk, DISK_FLUSH, 0, 0);
     if (sg_take_lost_write())
         return -EREMOTEIO;
-    if (err == -EOPNOTSUPP) /* an array without a cache may refuse it */
-        return r->io.cache == VIEW_CACHE_VOLATILE ? -EREMOTEIO : 0;
     if (err != -EIO && lun_error_class(err) == LUN_CLASS_PATH)
         return -ENOLINK;
     return err;
@@ -81,6 +79,7 @@ struct round {
     const struct block_request *request;
     size_t first_path;
     int error;
+    bool refused; /* by any LUN; the others are still flushed */
 };
 
 static void
@@ -99,6 +98,10 @@ flush_lun(const char *lun, void *opaque)
         }
         usleep(PAUSE_MS * 1000);
     }
+    if (round->error == -EOPNOTSUPP) {
+        round->refused = true;
+        round->error = 0;
+    }
 }
 
 static int
@@ -110,6 +113,8 @@ flush_each_lun(const struct block_request *r, size_t first_path)
     stack_each_lun(r->device->name, flush_lun, &round);
     if (!round.error && sysfs_failures() != failures)
         return -ENOLINK; /* the list may have been incomplete */
+    if (!round.error && round.refused)
+        return -EOPNOTSUPP;
     return round.error;
 }
 
@@ -131,6 +136,10 @@ run_direct_locked(struct direct_flushes *f, const struct block_request *r)
         f->late_ms = 0;
     if (!err) {
         f->succeeded = MAX(f->succeeded, number);
+    } else if (err == -EOPNOTSUPP) {
+        /* An array without a cache may refuse it.  That result is not shared,
+         * because another request's host may know of a cache. */
+        err = r->io.cache == VIEW_CACHE_VOLATILE ? -EREMOTEIO : 0;
     } else if (err != -ENOLINK && err != -EBADE) {
         f->failures++;
         f->error = err;
