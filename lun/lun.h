@@ -255,12 +255,22 @@ size_t lun_get_paths(struct lun *l, struct lun_path *paths, size_t max);
  */
 bool lun_paths_are_down(struct lun *l);
 
+/* Since when every path in use has shown a sign of life; 0: one has not.  Each of
+ * the first three also counts the signs above it. */
+struct lun_life {
+    uint64_t worked_ms; /* it has completed a read or write */
+    uint64_t heard_ms;  /* the array has refused one, or answered another LUN */
+    uint64_t held_ms;   /* Linux has no room for a probe, which proves nothing */
+    uint64_t crowded_ms; /* when any one path last had no room */
+};
+
 /* What reads on the single disks of a multipath device have shown. */
 struct lun_path_reads {
     uint64_t answer_ms; /* a path answered then, and another is silent; or 0 */
     /* When the oldest read was sent that a path in use has not completed; or 0 */
     uint64_t pending_ms;
     bool refused; /* such a path has failed its read */
+    struct lun_life life; /* only with send; also of NVMe */
 };
 
 /* lun_read_paths - collect the reads that earlier calls have sent on each path,

@@ -9,6 +9,7 @@ enum evidence {
     EVIDENCE_WHOLE,    /* so has a read on each path that is in use */
     EVIDENCE_IMPAIRED, /* a path was silent, or had recently failed */
     EVIDENCE_OUTAGE,   /* no path worked */
+    EVIDENCE_BUSY,     /* all paths showed life: any delay counted as load */
     EVIDENCE_KINDS,
 };
 

@@ -397,6 +397,7 @@ static const char *const evidence_words[EVIDENCE_KINDS] = {
     [EVIDENCE_WHOLE] = "whole",
     [EVIDENCE_IMPAIRED] = "impaired",
     [EVIDENCE_OUTAGE] = "outage",
+    [EVIDENCE_BUSY] = "busy",
 };
 
 /* A registration's key; one that was cut off at the end of the text is none. */

@@ -67,7 +67,7 @@ struct sysfs_load {
     uint64_t commands; /* in flight, passthrough commands included */
     uint64_t requests; /* in flight or queued, without those */
     uint64_t spent_ms; /* the sum of the times of all completed requests */
-    uint64_t answers;  /* counts all that the array has given */
+    uint64_t answers;  /* counts completions, also local errors */
     /* Linux sends nothing more until a command completes: */
     bool full;    /* the queue has no room */
     bool refused; /* the array has sent one back, as with a unit attention */

@@ -21,6 +21,7 @@
 #include "common/scoped.h"
 #include "common/thread.h"
 #include "common/timers.h"
+#include "lun/paths/busy.h"
 #include "lun/paths/prober.h"
 #include "lun/paths/survey.h"
 #include "lun/error.h"
@@ -59,6 +60,7 @@ struct monitor {
     struct monitor_requests requests; /* as of this look */
     uint64_t next_probe_ms;
     struct survey survey;
+    struct busy busy;
     uint64_t sample_ms[SAMPLE_PROBES]; /* when those were sent, oldest first */
     struct limit evidence_limit;
     uint64_t gathered_ms;    /* when evidence was last gathered for a peer */
@@ -162,6 +164,8 @@ note_evidence(struct monitor *m, bool was_lost)
         m->paths_before = good;
     if (good < m->paths_before || m->survey.impaired || m->now.lun.reconnecting)
         ms[EVIDENCE_IMPAIRED] = now_ms;
+    if (m->now.verdict.busy)
+        ms[EVIDENCE_BUSY] = now_ms;
     if (was_lost)
         ms[EVIDENCE_OUTAGE] = now_ms;
     if (ms[EVIDENCE_PROBED] != m->now.verdict.probed_ms) {
@@ -177,6 +181,18 @@ note_evidence(struct monitor *m, bool was_lost)
         ms[EVIDENCE_WHOLE] = m->survey.whole_ms;
         m->now.one_path = survey_one_path(&m->survey, now_ms);
     }
+}
+
+static unsigned
+grace_ms(struct monitor *m)
+{
+    struct busy_sample s = {.life = m->survey.life,
+                            .oldest_ms = m->requests.oldest_ms,
+                            .answered_ms = m->requests.answered_ms};
+
+    for (unsigned i = 0; i <= slow_bucket(1000); i++)
+        s.prompt += m->requests.took[i];
+    return busy_step(&m->busy, &s, clock_ms());
 }
 
 /* Judges once; done is a probe that finished, or NULL. */
@@ -200,6 +216,7 @@ judge(struct monitor *m, const struct prober_result *done)
         .io_sent_ms = m->requests.oldest_ms,
         .io_done_ms = m->requests.answered_ms,
         .path_answer_ms = m->survey.answer_ms,
+        .grace_ms = grace_ms(m),
         .io_path_error = atomic_exchange(&m->path_error, 0) != 0,
     };
     const struct verdict *v = &m->now.verdict;
@@ -691,7 +708,7 @@ monitor_start(struct lun *l, const struct monitor_options *opt)
         return NULL;
     m->lun = l;
     m->opt = *opt;
-    m->survey.timeout_ms = opt->probe_timeout_ms;
+    m->survey.timeout_ms = m->busy.timeout_ms = opt->probe_timeout_ms;
     m->evidence_limit = (struct limit){.burst = EVIDENCE_BURST,
                                        .every_ms = opt->probe_interval_ms};
     pthread_mutex_init(&m->lock, NULL);

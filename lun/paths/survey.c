@@ -19,9 +19,13 @@ pause_ms(const struct survey *s)
 static uint64_t
 due_ms(const struct survey *s, uint64_t oldest_ms)
 {
+    uint64_t regular_ms = MAX(oldest_ms, s->sent_ms) + pause_ms(s);
+    uint64_t overdue_ms = oldest_ms + s->timeout_ms;
+
     if (!oldest_ms)
         return 0;
-    return MAX(oldest_ms, s->sent_ms) + pause_ms(s);
+    /* The paths are judged at that moment, which needs the latest results. */
+    return s->sent_ms < overdue_ms ? MIN(regular_ms, overdue_ms) : regular_ms;
 }
 
 static void
@@ -29,8 +33,10 @@ read_paths(struct survey *s, struct lun *l, bool send, uint64_t now_ms)
 {
     struct lun_path_reads r = lun_read_paths(l, send);
 
-    if (send)
+    if (send) {
         s->sent_ms = now_ms;
+        s->life = r.life;
+    }
     if (r.answer_ms) /* our own pause is no silence of that path */
         s->answer_ms = MIN(r.answer_ms + pause_ms(s), now_ms);
     s->silent_ms = r.pending_ms;

@@ -17,6 +17,7 @@ struct survey {
     uint64_t silent_ms; /* when such a path got a read that still hangs; or 0 */
     bool impaired;      /* such a path's read is overdue, or has just failed */
     uint64_t next_ms;   /* when the next step is due; 0: none is */
+    struct lun_life life;
 
     /* private */
     uint64_t sent_ms;  /* when reads were last sent */

@@ -10,6 +10,7 @@
 
 #include "lun/error.h"
 #include "lun/error_text.h"
+#include "lun/paths/busy.h"
 
 /* What a sample says, looked at from the worst to the best; the first line
  * that holds decides.  "bad" lines move bad_ms and end the good run.
@@ -18,7 +19,7 @@
  *   any      it is another LUN                       bad   LOST
  *   UNKNOWN  anything bad, younger than io_timeout   bad   UNKNOWN
  *   any      no path left; path error                bad   LOST
- *   any      nothing completes                             LOST
+ *   any      nothing completes, and no grace               LOST
  *   UNKNOWN  nothing, and io_timeout has passed            LOST
  *   LOST     no good answer to a probe after bad_ms        LOST
  *   UNKNOWN  no good answer yet                            UNKNOWN
@@ -229,12 +230,15 @@ judge_paths(struct verdict *v, const struct verdict_options *opt,
 
     if (overdue(s->probe_sent_ms, opt->probe_timeout_ms, now_ms)) {
         v->good_ms = 0;
-        say(v, "a probe timed out, but other commands complete");
+        say(v, v->busy ? "a probe timed out, but the paths seem only busy"
+                       : "a probe timed out, but other commands complete");
         return VERDICT_DEGRADED;
     }
     if (hangs_on_one_path(opt, s, now_ms)) {
         v->good_ms = 0;
-        say(v, "one path does not respond, and a request has timed out");
+        say(v, v->busy
+                   ? "a request timed out, but the paths seem only busy"
+                   : "one path does not respond, and a request has timed out");
         return VERDICT_DEGRADED;
     }
     if (v->failures > 0) {
@@ -288,6 +292,25 @@ patience_of(const struct verdict *v, const struct verdict_options *opt)
     return MAX(opt->probe_timeout_ms, 2 * v->latency_ms);
 }
 
+/* Only an answer revives lost paths.  Linux also holds probes back once it has
+ * dropped a silent connection. */
+static bool
+is_busy(const struct verdict *v, const struct verdict_options *opt,
+        const struct verdict_sample *s, uint64_t now_ms)
+{
+    unsigned most_ms = s->grace_ms + opt->probe_timeout_ms;
+
+    /* trouble_ms starts again with each read that a path loses.  Only a full
+     * queue explains a request that is much older. */
+    if (v->trouble_ms && s->grace_ms < BUSY_MOST_MS &&
+        overdue(s->io_sent_ms, most_ms, now_ms))
+        return false;
+    if (v->state == VERDICT_LOST &&
+        is_silent(v, opt, s, opt->probe_timeout_ms, now_ms))
+        return false;
+    return s->grace_ms && !overdue(v->trouble_ms, s->grace_ms, now_ms);
+}
+
 static enum verdict_state
 judge(struct verdict *v, const struct verdict_options *opt,
       const struct verdict_sample *s, uint64_t now_ms)
@@ -300,6 +323,7 @@ judge(struct verdict *v, const struct verdict_options *opt,
     v->paths_removed = s->paths_known > 0 && s->paths_expected > s->paths_known
                            ? s->paths_expected - s->paths_known
                            : 0;
+    v->busy = false;
     v->pending_ms = s->probe_sent_ms;
     if (answered)
         note_answer(v, s, now_ms);
@@ -323,7 +347,10 @@ judge(struct verdict *v, const struct verdict_options *opt,
         return VERDICT_LOST;
     }
     v->trouble_ms = late_since_ms(v, opt, s, now_ms);
-    if (!is_silent(v, opt, s, patience_ms, now_ms))
+    v->busy = is_busy(v, opt, s, now_ms);
+    if (v->busy)
+        v->trouble_ms = 0;
+    if (v->busy || !is_silent(v, opt, s, patience_ms, now_ms))
         return judge_usable(v, opt, s, now_ms);
     v->good_ms = 0;
     v->loss = VERDICT_STALLED;

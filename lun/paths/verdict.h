@@ -48,6 +48,7 @@ struct verdict_sample {
                             but a path error; 0: never, or not told */
     uint64_t path_answer_ms; /* the latest of lun_read_paths; 0: none */
     uint64_t path_sent_ms;   /* a read that left then hangs on one path only */
+    unsigned grace_ms;       /* by busy.h: commands may be late for so long */
     bool io_path_error;      /* a request came back with a path error */
     /* by slow.h: how long probes take, and what was usual; 0: not slow */
     unsigned slow_us, usual_us;
@@ -69,6 +70,7 @@ struct verdict {
     enum verdict_loss loss; /* valid in VERDICT_LOST */
     unsigned latency_ms;    /* of recent probes */
     unsigned paths_removed; /* expected, and not even known */
+    bool busy; /* the paths show life, and are not late beyond their grace */
 
     /* verdict_step's own memory */
     uint64_t bad_ms;     /* the last time a path failed; 0: never */
@@ -99,6 +101,8 @@ void verdict_init(struct verdict *v, uint64_t now_ms);
  *
  * One path's answer counts too while another is silent.  The paths are then late
  * if a request is overdue, and so is the read of that path.
+ *
+ * Paths are neither late nor LOST for silence within the sample's grace.
  *
  * DEGRADED when paths are missing or a probe takes longer than probe_timeout.
  *

@@ -58,6 +58,23 @@ is_in_use(struct block *b, const char *disk)
     return p && p->state != LUN_PATH_FAILED && !p->spare;
 }
 
+/* A new path takes the place that has been unused for longest. */
+static struct life *
+life_of(struct path_reads *all, const char *name)
+{
+    struct life *oldest = all->lives;
+
+    for (struct life *l = all->lives; l < all->lives + LUN_PATH_MAX; l++) {
+        if (strcmp(l->name, name) == 0)
+            return l;
+        if (l->sampled_ms < oldest->sampled_ms)
+            oldest = l;
+    }
+    *oldest = (struct life){0};
+    strcpy(oldest->name, name);
+    return oldest;
+}
+
 /* A path that is merely as slow as the others is not silent.  One that refuses
  * the read is, because Linux repeats its requests there. */
 static uint64_t
@@ -70,9 +87,14 @@ collect(struct block *b, bool *refused)
         uint64_t sent_ms = all->of[i].sent_ms;
         struct args a = {.done_ms = 0};
         bool in_use = is_in_use(b, all->of[i].disk);
+        bool extra = all->of[i].extra;
         bool done = job_wait(b->disks->read_jobs, &all->of[i].call, 1, 0) == 0;
         int err = done ? finish(all, i, &a) : -EINPROGRESS;
 
+        if (!err)
+            life_note_read(life_of(all, a.disk), a.done_ms);
+        if (extra)
+            continue;
         *refused |= in_use && (err == -EIO || err == -ENOLINK) &&
                     clock_ms() < a.done_ms + RECENT_MS;
         if (err == -EINPROGRESS || err == -EIO) {
@@ -95,43 +117,116 @@ is_passive(const char *disk)
            strncmp(state, "active", 6) != 0;
 }
 
+static unsigned
+count_reads(const struct path_reads *all, const char *disk, uint64_t since_ms)
+{
+    unsigned n = 0;
+
+    for (const struct path_read *r = all->of; r < all->of + all->n; r++)
+        n += strcmp(r->disk, disk) == 0 && r->sent_ms >= since_ms;
+    return n;
+}
+
+static uint64_t
+newest_read_ms(const struct path_reads *all, const char *disk)
+{
+    uint64_t ms = 0;
+
+    for (const struct path_read *r = all->of; r < all->of + all->n; r++)
+        if (strcmp(r->disk, disk) == 0)
+            ms = MAX(ms, r->sent_ms);
+    return ms;
+}
+
+/* One late read may be the array's tail, so a second one follows it. */
+static bool
+needs_read(struct path_reads *all, const char *disk)
+{
+    return count_reads(all, disk, life_of(all, disk)->quiet_ms) < 2 &&
+           count_reads(all, disk, 0) < PATH_READS_EACH;
+}
+
 static void
-start(struct block *b, struct device *d, const char *disk)
+start(struct block *b, struct device *d, const char *disk, bool only_path)
 {
     struct path_reads *all = &b->disks->path_reads;
-    struct path_read r = {.sent_ms = clock_ms()};
+    struct path_read r = {.sent_ms = clock_ms(), .extra = only_path};
     struct args a = {.device = d};
     const struct job j = {read_disk, end, &a, sizeof a};
 
     for (size_t i = 0; i < all->n; i++)
-        if (strcmp(all->of[i].disk, disk) == 0)
-            return;
+        r.extra |= strcmp(all->of[i].disk, disk) == 0 && !all->of[i].extra;
+    if (r.extra && !(is_in_use(b, disk) && needs_read(all, disk)))
+        return;
     strcpy(r.disk, disk);
     strcpy(a.disk, disk);
-    if (all->n == LUN_PATH_MAX || is_passive(disk))
+    if (all->n == sizeof all->of / sizeof *all->of || is_passive(disk))
         return;
     device_get(d);
     if (job_start(b->disks->read_jobs, &j, &r.call) == 0)
         all->of[all->n++] = r;
 }
 
+static struct lun_life
+read_disks(struct block *b, struct device *d)
+{
+    struct path_reads *all = &b->disks->path_reads;
+    char disks[LUN_PATH_MAX][SYSFS_NAME_MAX];
+    size_t n = sysfs_disks(d->name, disks, LUN_PATH_MAX);
+    struct life *used[LUN_PATH_MAX];
+    size_t nused = 0;
+
+    for (size_t i = 0; i < MIN(n, LUN_PATH_MAX); i++) {
+        struct life *l = life_of(all, disks[i]);
+        struct traffic t = traffic_of_disk(l->name);
+
+        if (life_sample_disk(l, &t, newest_read_ms(all, l->name), clock_ms()))
+            life_sample_port(l, traffic_of_port(l->name));
+        if (is_in_use(b, l->name))
+            used[nused++] = l;
+        start(b, d, l->name, n == 1);
+    }
+    return life_of_all(used, nused);
+}
+
+/* An NVMe path is in use while it has requests. */
+static struct lun_life
+sample_nvme(struct path_reads *all, const char *head)
+{
+    struct nvme_path paths[LUN_PATH_MAX];
+    size_t n = nvme_paths(head, paths, LUN_PATH_MAX);
+    struct life *used[LUN_PATH_MAX];
+    size_t nused = 0;
+
+    for (size_t i = 0; i < MIN(n, LUN_PATH_MAX); i++) {
+        struct life *l = life_of(all, paths[i].name);
+        struct traffic t = traffic_of_nvme(head, &paths[i]);
+
+        if (life_sample_nvme(l, &t, clock_ms()))
+            life_sample_port(l, traffic_of_controller(head, &paths[i]));
+        if (t.commands > 0)
+            used[nused++] = l;
+    }
+    return life_of_all(used, nused);
+}
+
 struct lun_path_reads
 path_reads_step(void *opaque, bool send)
 {
     struct block *b = opaque;
-    char disks[LUN_PATH_MAX][SYSFS_NAME_MAX];
     struct device *d = send ? block_device(b) : NULL;
-    size_t n = d ? sysfs_disks(d->name, disks, LUN_PATH_MAX) : 0;
     struct lun_path_reads found = {0};
 
     found.answer_ms = collect(b, &found.refused);
-    for (size_t i = 0; n > 1 && i < MIN(n, LUN_PATH_MAX); i++)
-        start(b, d, disks[i]);
+    if (d && nvme_is_head(d->name))
+        found.life = sample_nvme(&b->disks->path_reads, d->name);
+    else if (d)
+        found.life = read_disks(b, d);
     device_put(d);
     for (size_t i = 0; i < b->disks->path_reads.n; i++) {
         const struct path_read *r = &b->disks->path_reads.of[i];
 
-        if (is_in_use(b, r->disk) &&
+        if (!r->extra && is_in_use(b, r->disk) &&
             (!found.pending_ms || r->sent_ms < found.pending_ms))
             found.pending_ms = r->sent_ms;
     }

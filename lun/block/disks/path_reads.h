@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Tells one silent path from a silent LUN.
+/* Tells one silent path from a silent LUN, and both from busy ones.
  *
  * Linux chooses the path of each request, so soon every request and probe waits
  * on the silent one.  Only a read from each disk shows that another path works.
@@ -7,21 +7,27 @@
 #ifndef DETOUR_LUN_BLOCK_PATH_READS_H
 #define DETOUR_LUN_BLOCK_PATH_READS_H
 
+#include "lun/block/disks/life.h"
 #include "lun/disk/sysfs.h"
 #include "lun/lun.h"
+
+#define PATH_READS_EACH 3 /* in flight on one disk */
 
 struct block;
 
 struct path_read {
     char disk[SYSFS_NAME_MAX];
     uint64_t sent_ms;
+    bool
+        extra; /* it only looks for life, and is not compared with other paths */
     struct job_call *call;
 };
 
 /* Those in flight.  Starts zeroed. */
 struct path_reads {
     size_t n;
-    struct path_read of[LUN_PATH_MAX];
+    struct path_read of[PATH_READS_EACH * LUN_PATH_MAX];
+    struct life lives[LUN_PATH_MAX];
 };
 
 /* path_reads_fini - abandon the reads in flight. */

@@ -438,6 +438,7 @@ may_return(const struct route *r, const struct scene *s)
 {
     return !r->manual && !r->latch.shut && may_go_home(s) &&
            !(s->view->hung && route_wait_for_peer(r, s)) &&
+           !route_is_busy(r, s) &&
            s->view->local_registered && fit_ms(r, s) != 0 &&
            s->now_ms >= return_ms(r, s);
 }
@@ -543,6 +544,8 @@ static void
 arrived(struct route *r, const struct scene *s, int carrier)
 {
     spare_arrived(&r->spare, route_victims(r, s, carrier) != 0, s->now_ms);
+    if (carrier != r->served_by)
+        chase_arrived(&r->chase, &r->fault, s->view->waited_ms, s->now_ms);
     r->left = r->called_off = false;
     begin_round(r);
     r->stalled_ms = r->retry_at_ms = r->fencer_ms = 0;

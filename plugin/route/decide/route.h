@@ -18,6 +18,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "plugin/route/decide/chase.h"
 #include "plugin/route/decide/fault.h"
 #include "plugin/route/decide/latch.h"
 #include "plugin/route/decide/spare.h"
@@ -208,6 +209,7 @@ struct route {
     uint64_t bar_ms;      /* this round looks for a route that is better than
                              one that has kept us waiting so long; 0: any */
     uint64_t stalled_ms;  /* since when the route completes nothing; or 0 */
+    struct chase chase;   /* may a late route be left yet? */
     struct spare spare;   /* may a peer that was lost be fenced yet? */
     uint64_t tried;       /* bit i: peer i was asked in this round */
     bool was_registered;  /* at the last step */

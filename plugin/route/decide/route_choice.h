@@ -46,6 +46,9 @@ bool route_may_be_one_path(const struct route *r, const struct scene *s);
 enum wait_reason route_wait_for(const struct route *r, const struct scene *s,
                                 int to);
 
+/* route_is_busy - is the route late, but probably only because of its load? */
+bool route_is_busy(const struct route *r, const struct scene *s);
+
 /* route_is_starting - does WAIT_START rule out every move? */
 bool route_is_starting(const struct route *r, const struct scene *s);
 

@@ -24,6 +24,8 @@ const struct wait_row wait_table[WAIT_REASONS] = {
     [WAIT_PATH_RETRY] = {"path-retry", WAIT_OPTIONAL,
                          "Linux to give up a silent path",
                          "that path fails or responds"},
+    [WAIT_BUSY] = {"busy", WAIT_PLAIN, "a route that is probably only busy",
+                   "its commands complete or have had time to"},
     [WAIT_KEY_QUEUE] = {"key-queue", WAIT_OPTIONAL,
                         "the array to register the hosts' keys",
                         "this host has a key, or no key changes any more"},
@@ -188,6 +190,31 @@ has_working_path(const struct route *r, const struct scene *s)
                                        s->opt->probe_timeout_ms;
 }
 
+/* The proxy limits that time, and needs a moment to say so. */
+static bool
+peer_is_busy(const struct route *r, const struct scene *s)
+{
+    const struct route_peer *p = &s->view->peers[r->served_by];
+    uint64_t said_ms = p->evidence_ms[EVIDENCE_BUSY];
+
+    return p->ready &&
+           (s->now_ms < r->fault.noticed_ms + ROUTE_REFRESH_MS ||
+            (said_ms && s->now_ms < said_ms + s->opt->probe_timeout_ms));
+}
+
+/* Local paths that show life do not count as late in the first place. */
+bool
+route_is_busy(const struct route *r, const struct scene *s)
+{
+    uint64_t patience_ms =
+        chase_patience_ms(&r->chase, s->view->waited_ms, s->now_ms);
+
+    if (r->fault.kind != FAULT_LATE)
+        return false;
+    return s->now_ms < r->fault.noticed_ms + patience_ms ||
+           (r->served_by != ROUTE_SELF && peer_is_busy(r, s));
+}
+
 /* A peer that has only just regained its access is no better than the host that
  * served last, which may be about to.  But the peer's outage may have been its
  * fence of this host, for another plugin.  If the array keeps dropping connections,
@@ -278,6 +305,7 @@ route_wait_for(const struct route *r, const struct scene *s, int to)
                            (v->fence_costly || shared),
         [WAIT_PATH_RETRY] = (avoidable && works && r->called_off) ||
                             (late && works && local && v->path_fence) || shared,
+        [WAIT_BUSY] = late && route_is_busy(r, s),
         [WAIT_KEY_QUEUE] = avoidable && keys_change(s),
         [WAIT_RECOVERY] = avoidable && may_recover(r, s, to),
         [WAIT_SAME_PEER] = is_spared(r, s, to),

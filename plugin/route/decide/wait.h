@@ -16,6 +16,7 @@ enum wait_reason {
     WAIT_PEER_RETRY,
     WAIT_MULTIPATH,
     WAIT_PATH_RETRY,
+    WAIT_BUSY,
     WAIT_KEY_QUEUE,
     WAIT_RECOVERY,
     WAIT_SAME_PEER,

@@ -64,6 +64,7 @@ of_disk(const struct path *p, unsigned lun, const char *name)
 {
     static const char *const states[] = {"", "running", "blocked",
                                          "transport-offline"};
+    unsigned sibling;
 
     ATTRIBUTE("device/state",
               p->in_map[lun].offline ? "offline" : states[p->state]);
@@ -74,6 +75,9 @@ of_disk(const struct path *p, unsigned lun, const char *name)
     ATTRIBUTE("queue/write_cache", cache_mode(p->host->view.disks_have_cache));
     if (strncmp(name, PORTS, strlen(PORTS)) == 0)
         return p->names[DETOUR]; /* any name of its ports */
+    if (sscanf(name, "device/../%*u:0:0:%u/", &sibling) == 1)
+        return counters_read(p, sibling - 1,
+                             print("device%s", strrchr(name, '/')));
     ATTRIBUTE("device/access_state",
               site.alua == ALUA_NONE  ? NULL
               : p->faults[TRANSITION] ? "transitioning"
@@ -84,12 +88,11 @@ of_disk(const struct path *p, unsigned lun, const char *name)
 }
 
 static const char *
-of_controller(const struct path *p, unsigned lun, const char *name)
+of_controller(const struct path *p, const char *name)
 {
     ATTRIBUTE("state", p->state == PATH_RUNNING ? "live" : "connecting");
     ATTRIBUTE("transport", "tcp");
     ATTRIBUTE("sqsize", print("%u", NVME_TAGS));
-    ATTRIBUTE("stat", counters_read(p, lun, name));
     ATTRIBUTE("ana_state", p->faults[TRANSITION]   ? "change"
                            : array_is_optimized(p) ? "optimized"
                            : array_is_standby(p)   ? "inaccessible"
@@ -129,8 +132,11 @@ of_map(unsigned lun, const char *name)
               site.selector == ROUND_ROBIN ? "round-robin" : "numa");
     ATTRIBUTE("device/model", site.spdk ? "SPDK" : "ARRAY");
     ATTRIBUTE("device/firmware_rev", "0001");
+    if (controller_in(name) && strcmp(strrchr(name, '/'), "/stat") == 0)
+        return counters_read(controller_in(name),
+                             (unsigned)(strrchr(name, '/')[-1] - '1'), "stat");
     return controller_in(name)
-               ? of_controller(controller_in(name), lun, strrchr(name, '/') + 1)
+               ? of_controller(controller_in(name), strrchr(name, '/') + 1)
                : NULL;
 }
 
@@ -189,6 +195,10 @@ sysfs_list(const char *path, struct listing *l)
         strstr(name, site.initiator == INITIATOR_FC ? "/../fc_"
                                                     : "/../iscsi_session"))
         listing_add(l, "session%u", d.path->index);
+    EACH_LUN(lun) {
+        if (d.path && strcmp(name, "device/..") == 0)
+            listing_add(l, "%u:0:0:%u", d.path->index, lun + 1);
+    }
     EACH_PATH(p, current->host) {
         if (d.path || p->state == PATH_ABSENT)
             continue;

@@ -464,10 +464,22 @@ test_verdict_one_silent_path_is_no_loss(void **state)
     assert_int_equal(verdict_wait_ms(&v, 5600), 800);
 }
 
+static void
+test_verdict_grace_delays_a_loss_but_does_not_end_it(void **state)
+{
+#define HELD(ms) QUIET, .probe_sent_ms = 2000, .grace_ms = (ms)
+    (void)state;
+    PLAY(1000, {1001, {QUIET, PROBE(1000, 0)}, VERDICT_GOOD, 1001},
+         {6999, {HELD(5000)}, VERDICT_DEGRADED, 0},
+         {7000, {HELD(5000)}, VERDICT_LOST, 0},
+         {7250, {HELD(20000)}, VERDICT_LOST, 0});
+}
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_verdict_grace_delays_a_loss_but_does_not_end_it),
         cmocka_unit_test(test_verdict_first_answer_makes_good),
         cmocka_unit_test(test_verdict_works_on_a_clock_that_begins_at_1),
         cmocka_unit_test(test_verdict_missing_path_degrades_and_keeps_the_run),

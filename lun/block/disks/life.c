@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Compares each sample of a path's counters with the one before. */
+#include "lun/block/disks/life.h"
+
+#include <sys/param.h>
+
+/* What has completed since an older sample says nothing about the present. */
+#define COMPARABLE_MS 5000
+
+void
+life_note_read(struct life *l, uint64_t done_ms)
+{
+    l->signs.worked_ms = MAX(l->signs.worked_ms, done_ms);
+}
+
+static void
+compare(struct life *l, const struct traffic *t, uint64_t now_ms)
+{
+    bool comparable = l->sampled_ms && now_ms <= l->sampled_ms + COMPARABLE_MS;
+    bool moved = t->sectors != l->sectors;
+
+    if (!comparable || moved || l->signs.worked_ms >= l->sampled_ms) {
+        l->quiet_ms = now_ms;
+        l->commands = t->commands;
+        l->has_sent = false;
+    }
+    if (moved) /* at the earliest */
+        life_note_read(l, l->sampled_ms);
+    l->knows_port &= comparable && l->signs.held_ms == l->sampled_ms;
+    l->has_sent |= t->commands > l->commands;
+    l->commands = MIN(l->commands, t->commands);
+    l->sectors = t->sectors;
+    l->sampled_ms = now_ms;
+    if (t->refused)
+        l->signs.heard_ms = now_ms;
+    if (t->refused || t->full)
+        l->signs.crowded_ms = now_ms;
+}
+
+bool
+life_sample_disk(struct life *l, const struct traffic *t, uint64_t read_ms,
+                 uint64_t now_ms)
+{
+    compare(l, t, now_ms);
+    if (!read_ms || l->quiet_ms == now_ms || l->has_sent)
+        return false;
+    /* A read that others have overtaken is lost, unless the queue was full. */
+    if (read_ms < l->quiet_ms && now_ms > l->signs.crowded_ms + COMPARABLE_MS)
+        return false;
+    l->signs.held_ms = l->signs.crowded_ms = now_ms;
+    return true;
+}
+
+bool
+life_sample_nvme(struct life *l, const struct traffic *t, uint64_t now_ms)
+{
+    compare(l, t, now_ms);
+    if (t->full)
+        l->signs.held_ms = now_ms;
+    return t->full;
+}
+
+void
+life_sample_port(struct life *l, uint32_t port)
+{
+    if (l->knows_port && (int32_t)(port - l->port) > 0)
+        l->signs.heard_ms = l->sampled_ms;
+    l->knows_port = true;
+    l->port = port;
+}
+
+struct lun_life
+life_of_all(struct life *const *paths, size_t n)
+{
+    struct lun_life all = {UINT64_MAX, UINT64_MAX, UINT64_MAX, 0};
+
+    for (size_t i = 0; i < n; i++) {
+        const struct lun_life *one = &paths[i]->signs;
+        uint64_t heard_ms = MAX(one->worked_ms, one->heard_ms);
+        uint64_t held_ms = MAX(heard_ms, one->held_ms);
+
+        all.worked_ms = MIN(all.worked_ms, one->worked_ms);
+        all.heard_ms = MIN(all.heard_ms, heard_ms);
+        all.held_ms = MIN(all.held_ms, held_ms);
+        all.crowded_ms = MAX(all.crowded_ms, one->crowded_ms);
+    }
+    return n > 0 ? all : (struct lun_life){0};
+}

@@ -1,0 +1,130 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Reads the counters of SCSI disks and of NVMe paths. */
+#include "lun/disk/traffic.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#define ATTRIBUTE_MAX (2 * SYSFS_NAME_MAX + 32)
+
+/* Only active namespaces share the tags, and Linux does not say how many are.
+ * Assuming more would make an ordinary load look like a full queue. */
+#define ACTIVE_NAMESPACES_MAX 8
+
+static struct traffic
+read_stat(const char *name, const char *attribute)
+{
+    enum {
+        SECTORS_READ = 2,
+        SECTORS_WRITTEN = 6,
+        IN_FLIGHT = 8,
+        FIELDS
+    };
+    uint64_t fields[FIELDS];
+    char text[512];
+    char *rest = text;
+
+    sysfs_read(name, attribute, text, sizeof text);
+    for (int i = 0; i < FIELDS; i++)
+        fields[i] = strtoull(rest, &rest, 10);
+    return (struct traffic){.sectors =
+                                fields[SECTORS_READ] + fields[SECTORS_WRITTEN],
+                            .commands = fields[IN_FLIGHT]};
+}
+
+struct traffic
+traffic_of_disk(const char *disk)
+{
+    struct sysfs_load load = sysfs_load(disk);
+    /* Unlike load.refused, also while the disk is empty. */
+    bool refused = sysfs_read_number(disk, "device/device_blocked") > 0;
+
+    return (struct traffic){.sectors = read_stat(disk, "stat").sectors,
+                            .commands = load.commands,
+                            .full = load.full,
+                            .refused = refused};
+}
+
+static struct traffic
+read_nvme_stat(const char *head, const char *controller, const char *path)
+{
+    char attribute[ATTRIBUTE_MAX];
+
+    snprintf(attribute, sizeof attribute, "device/%s/%s/stat", controller,
+             path);
+    return read_stat(head, attribute);
+}
+
+struct traffic
+traffic_of_nvme(const char *head, const struct nvme_path *p)
+{
+    struct traffic t = read_nvme_stat(head, p->controller, p->name);
+    unsigned sharers = MIN(p->namespaces, ACTIVE_NAMESPACES_MAX);
+    char attribute[ATTRIBUTE_MAX];
+    uint64_t tags;
+
+    snprintf(attribute, sizeof attribute, "device/%s/sqsize", p->controller);
+    tags = sysfs_read_number(head, attribute);
+    /* A fabric reserves one tag for its Connect command. */
+    t.full = tags > 1 && t.commands * sharers >= tags - 1;
+    return t;
+}
+
+struct sum {
+    const char *name, *controller;
+    uint32_t total;
+};
+
+static uint32_t
+read_count(const char *disk, const char *address, const char *counter)
+{
+    char attribute[ATTRIBUTE_MAX];
+    char text[32];
+
+    snprintf(attribute, sizeof attribute, "device/../%s/%s", address, counter);
+    sysfs_read(disk, attribute, text, sizeof text);
+    return (uint32_t)strtoul(text, NULL, 16);
+}
+
+static void
+add_disk(const char *entry, void *opaque)
+{
+    struct sum *s = opaque;
+
+    if (!strchr(entry, ':'))
+        return;
+    s->total += read_count(s->name, entry, "iodone_cnt");
+    s->total -= read_count(s->name, entry, "ioerr_cnt");
+    s->total -= read_count(s->name, entry, "iotmo_cnt");
+}
+
+uint32_t
+traffic_of_port(const char *disk)
+{
+    struct sum s = {.name = disk};
+
+    sysfs_each(disk, "device/..", add_disk, &s);
+    return s.total;
+}
+
+static void
+add_namespace(const char *entry, void *opaque)
+{
+    struct sum *s = opaque;
+
+    if (strncmp(entry, "nvme", 4) == 0)
+        s->total +=
+            (uint32_t)read_nvme_stat(s->name, s->controller, entry).sectors;
+}
+
+uint32_t
+traffic_of_controller(const char *head, const struct nvme_path *p)
+{
+    struct sum s = {.name = head, .controller = p->controller};
+    char directory[ATTRIBUTE_MAX];
+
+    snprintf(directory, sizeof directory, "device/%s", p->controller);
+    sysfs_each(head, directory, add_namespace, &s);
+    return s.total;
+}

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* What Linux's counters say about the traffic on one path, for all processes. */
+#ifndef DETOUR_LUN_DISK_TRAFFIC_H
+#define DETOUR_LUN_DISK_TRAFFIC_H
+
+#include "lun/disk/nvme.h"
+
+/* What cannot be read is 0. */
+struct traffic {
+    /* Of completed reads and writes.  The counts of commands would not do: they
+     * also advance on a dead path, and with each failed dispatch of dm. */
+    uint64_t sectors;
+    uint64_t commands; /* in flight */
+    bool full;         /* they may have used up the queue */
+    bool refused;      /* the array has sent one back, so Linux sends no more */
+};
+
+/* traffic_of_disk - of a SCSI disk.
+ * traffic_of_nvme - of one path of the namespace head.
+ *
+ * source:  Documentation/block/stat.rst
+ */
+struct traffic traffic_of_disk(const char *disk);
+struct traffic traffic_of_nvme(const char *head, const struct nvme_path *p);
+
+/* traffic_of_port, traffic_of_controller - a number that rises, modulo 2^32, when
+ * a command succeeds on any LUN behind the same port.  They read files for each LUN. */
+uint32_t traffic_of_port(const char *disk);
+uint32_t traffic_of_controller(const char *head, const struct nvme_path *p);
+
+#endif

@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* A path's signs of life, from samples of its counters. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include "lun/block/disks/life.h"
+
+static bool
+is_held(struct life *l, uint64_t commands, uint64_t now_ms)
+{
+    return life_sample_disk(l, &(struct traffic){.commands = commands},
+                            now_ms - 250, now_ms);
+}
+
+static void
+test_a_read_that_adds_no_command_is_held(void **state)
+{
+    struct life l = {0};
+
+    (void)state;
+    assert_false(is_held(&l, 23, 1000));
+    assert_true(is_held(&l, 23, 1250));
+    assert_int_equal(l.signs.held_ms, 1250);
+    assert_int_equal(l.signs.worked_ms, 0);
+}
+
+static void
+test_a_silent_path_is_not_held_when_linux_takes_its_commands_back(void **state)
+{
+    struct life l = {0};
+
+    (void)state;
+    assert_false(is_held(&l, 3, 1000));
+    assert_false(is_held(&l, 4, 1250));
+    assert_false(is_held(&l, 4, 1500));
+    assert_false(is_held(&l, 0, 1750));
+}
+
+static void
+test_sectors_count_for_the_time_of_the_earlier_sample(void **state)
+{
+    struct life l = {0};
+
+    (void)state;
+    life_sample_nvme(&l, &(struct traffic){.sectors = 8}, 1000);
+    assert_int_equal(l.signs.worked_ms, 0);
+    life_sample_nvme(&l, &(struct traffic){.sectors = 16}, 4000);
+    assert_int_equal(l.signs.worked_ms, 1000);
+}
+
+static void
+test_only_a_rising_count_proves_the_port(void **state)
+{
+    struct life l = {0};
+
+    (void)state;
+    is_held(&l, 32, 1000);
+    is_held(&l, 32, 1250);
+    life_sample_port(&l, UINT32_MAX);
+    is_held(&l, 32, 1500);
+    life_sample_port(&l, UINT32_MAX - 1);
+    assert_int_equal(l.signs.heard_ms, 0);
+    is_held(&l, 32, 1750);
+    life_sample_port(&l, 1);
+    assert_int_equal(l.signs.heard_ms, 1750);
+}
+
+static void
+test_every_path_must_show_life(void **state)
+{
+    struct life works = {.signs.worked_ms = 900};
+    struct life held = {.signs.held_ms = 800};
+    struct life silent = {0};
+    struct life *paths[] = {&works, &held, &silent};
+
+    (void)state;
+    assert_int_equal(life_of_all(paths, 0).held_ms, 0);
+    assert_int_equal(life_of_all(paths, 2).held_ms, 800);
+    assert_int_equal(life_of_all(paths, 2).heard_ms, 0);
+    assert_int_equal(life_of_all(paths, 3).held_ms, 0);
+}
+
+static void
+test_a_lost_read_is_no_full_queue(void **state)
+{
+    struct life l = {0};
+    const struct traffic t = {.commands = 3, .sectors = 8};
+
+    (void)state;
+    assert_false(life_sample_disk(&l, &t, 9000, 10000));
+    assert_false(life_sample_disk(&l, &t, 9000, 10250));
+}
+
+int
+main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_lost_read_is_no_full_queue),
+        cmocka_unit_test(test_a_read_that_adds_no_command_is_held),
+        cmocka_unit_test(
+            test_a_silent_path_is_not_held_when_linux_takes_its_commands_back),
+        cmocka_unit_test(test_sectors_count_for_the_time_of_the_earlier_sample),
+        cmocka_unit_test(test_only_a_rising_count_proves_the_port),
+        cmocka_unit_test(test_every_path_must_show_life),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* The patience with a late route after earlier moves. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include "plugin/route/decide/chase.h"
+
+static const struct fault_state planned = {.kind = FAULT_NONE};
+static const struct fault_state gone = {.kind = FAULT_GONE};
+static const struct fault_state late = {.kind = FAULT_LATE, .noticed_ms = 750};
+static const struct fault_state busy = {.kind = FAULT_LATE, .noticed_ms = 5000};
+
+static void
+test_a_moved_request_gets_twice_the_time_after_each_move(void **state)
+{
+    struct chase c = {0};
+
+    (void)state;
+    chase_arrived(&c, &late, 1000, 1000);
+    assert_int_equal(chase_patience_ms(&c, 2000, 2000), 8000);
+    chase_arrived(&c, &late, 10000, 10000);
+    assert_int_equal(chase_patience_ms(&c, 11000, 11000), 16000);
+    chase_arrived(&c, &late, 30000, 30000);
+    assert_int_equal(chase_patience_ms(&c, 31000, 31000), 32000);
+    chase_arrived(&c, &late, 100000, 100000);
+    assert_int_equal(chase_patience_ms(&c, 101000, 101000), 32000);
+}
+
+static void
+test_new_requests_wait_only_after_two_moves_and_for_a_minute(void **state)
+{
+    struct chase c = {0};
+
+    (void)state;
+    chase_arrived(&c, &late, 900, 1000);
+    assert_int_equal(chase_patience_ms(&c, 900, 3000), 0);
+    chase_arrived(&c, &late, 900, 3000);
+    assert_int_equal(chase_patience_ms(&c, 900, 5000), 16000);
+    assert_int_equal(chase_patience_ms(&c, 900, 63000), 0);
+}
+
+static void
+test_a_failback_ends_the_chase_but_a_lost_peer_does_not(void **state)
+{
+    struct chase c = {0};
+
+    (void)state;
+    chase_arrived(&c, &busy, 5000, 6000);
+    chase_arrived(&c, &gone, 0, 7000);
+    assert_int_equal(chase_patience_ms(&c, 900, 9000), 8000);
+    chase_arrived(&c, &planned, 0, 20000);
+    assert_int_equal(chase_patience_ms(&c, 900, 22000), 0);
+}
+
+static void
+test_failed_routes_begin_no_chase(void **state)
+{
+    struct chase c = {0};
+
+    (void)state;
+    chase_arrived(&c, &gone, 1000, 1000);
+    chase_arrived(&c, &gone, 2000, 2000);
+    assert_int_equal(chase_patience_ms(&c, 3000, 3000), 0);
+}
+
+int
+main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(
+            test_a_moved_request_gets_twice_the_time_after_each_move),
+        cmocka_unit_test(
+            test_new_requests_wait_only_after_two_moves_and_for_a_minute),
+        cmocka_unit_test(
+            test_a_failback_ends_the_chase_but_a_lost_peer_does_not),
+        cmocka_unit_test(test_failed_routes_begin_no_chase),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
