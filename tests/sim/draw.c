@@ -15,7 +15,9 @@ static const uint8_t weights[FAULT_KINDS] = {
     [RESET_TCP] = 5,   [REDIRECT] = 8,    [DRAIN] = 2,        [DRILL] = 4,
     [START_VM] = 4,    [KILL_VM] = 4,     [FLAKY] = 3,        [LOSE] = 1,
     [MIGRATE] = 5,     [LAG] = 1,         [FOREIGN_KEY] = 2,  [SHUTDOWN] = 3,
-    [REDIRECT_TO] = 3, [RETURN] = 2,
+    [REDIRECT_TO] = 3, [RETURN] = 2,      [BURST] = 4,        [HEAVY] = 1,
+    [OVERLOAD] = 3,    [TAIL] = 2,        [THROTTLE] = 1,     [REJECT] = 1,
+    [LOSSY] = 1,
 };
 
 #define INSTANT                                                                \
@@ -381,6 +383,20 @@ draw_views(void)
         draw_protection();
 }
 
+/* The array is under load, and up to two faults strike meanwhile. */
+static void
+draw_busy(void)
+{
+    struct fault *load = place(KINDS(BURST, LOSSY), focus, 0, between(1, 15));
+
+    if (BIT(load->kind) & KINDS(HEAVY, TAIL))
+        load->hosts = BIT(site.hosts) - 1;
+    else
+        load->luns = BIT(dice(site.luns));
+    for (unsigned n = dice(3); n > 0; n--)
+        draw_start(add(one_in(2) ? PATH_FAULTS : ANY_FAULT), load);
+}
+
 /* Fibre Channel has no pings, so Linux gives up a path soon only if the fabric
  * reports its loss. */
 static void
@@ -418,7 +434,8 @@ story_draw(void)
                                           [STORIES_LASTING] = draw_lasting,
                                           [STORIES_RECURRING] = draw_recurring,
                                           [STORIES_SILENCE] = draw_silence,
-                                          [STORIES_VIEWS] = draw_views};
+                                          [STORIES_VIEWS] = draw_views,
+                                          [STORIES_BUSY] = draw_busy};
     unsigned host = dice(site.hosts);
     /* A cluster that has been calm for a minute asks less often. */
     uint64_t start = dice(1000) * MS + (one_in(40) ? 65 * SECOND : 0);

@@ -25,9 +25,9 @@ static struct setting {
 #define NO_YES                .words = {"no", "yes"}
     /* clang-format off */
     {SETTING(stories, "the kind of story to draw")
-     {{0, 33}, {1, 43}, {2, 12}, {3, 4}, {4, 6}, {5, 2}, {6, 6}},
+     {{0, 33}, {1, 43}, {2, 12}, {3, 4}, {4, 6}, {5, 2}, {6, 6}, {7, 6}},
      .words = {"day", "disaster", "hard", "lasting", "recurring", "silence",
-               "views"}},
+               "views", "busy"}},
     {SETTING(load, "writes of a few sectors or many pages, or many slow zeroes")
      {{0, 6}, {1, 2}, {2, 1}}, .words = {"small", "pages", "zeroes"}},
     {SETTING(hosts, "2 to 32")
@@ -98,7 +98,7 @@ static struct setting {
     {SETTING(spdk, "SPDK's generation count, and its fault at a restart")
      {{0, 2}, {1, 1}}, NO_YES},
     {SETTING(luns, "1 to 5 on the same sessions; each further one has one plugin")
-     {{1}}},
+     {{1, 16}, {2, 2}, {3, 1}}},
     {SETTING(depth, "a VM's requests in flight, 1 to 64") {{4}}},
     {SETTING(queue_depth, "of a SCSI disk") {{32}}},
     {SETTING(window, "the commands that the array allows an iSCSI session")
@@ -108,6 +108,8 @@ static struct setting {
     {SETTING(capacity, "in an overload, a LUN's commands, times the hosts")
      {{3}}},
     {SETTING(iops, "the limit of throttle") {{20}}},
+    {SETTING(lends, "the front end lends its buffers, as all but nbdkit's do")
+     {{1, 4}, {0, 1}}, NO_YES},
     /* clang-format on */
 };
 
@@ -144,6 +146,13 @@ static const struct leaning {
     {&site.stories, STORIES_RECURRING, &site.damps_soon, {{0, 2}, {1, 1}}},
     {&site.stories, STORIES_VIEWS, &site.cache, {{0, 1}}},
     {&site.stories, STORIES_SILENCE, &site.hosts, {{3, 2}, {4, 2}, {5, 1}}},
+#define LOADED(member) &site.stories, STORIES_BUSY, &site.member
+    {LOADED(hosts), {{2, 2}, {3, 6}, {4, 1}}},
+    {LOADED(luns), {{1, 4}, {2, 3}, {3, 1}, {5, 1}}},
+    {LOADED(depth), {{4, 2}, {16, 1}}},
+    {LOADED(queue_depth), {{32, 4}, {4, 1}, {128, 1}}},
+    {LOADED(window), {{128, 3}, {32, 1}}},
+    {LOADED(slow_ms), {{2500, 3}, {400, 1}, {1200, 2}, {7000, 1}}},
     {&site.load, LOAD_ZEROES, &site.plugins, {{1, 1}, {2, 3}, {3, 1}}},
 };
 

@@ -20,7 +20,8 @@ enum {
     STORIES_LASTING,
     STORIES_RECURRING,
     STORIES_SILENCE,
-    STORIES_VIEWS
+    STORIES_VIEWS,
+    STORIES_BUSY
 };
 enum {
     LOAD_SMALL,
@@ -70,7 +71,7 @@ extern struct site {
     unsigned noop_s, fast_io_fail_s, dev_loss_s, polling_s;
     unsigned io_us, cache, pr_ms, pr_in_ms, pr_order;
     unsigned aborts, no_task, abort_ms, preempt, aptpl, spdk;
-    unsigned luns, depth, queue_depth, window, slow_ms, capacity, iops;
+    unsigned luns, depth, queue_depth, window, slow_ms, capacity, iops, lends;
 } site;
 
 /* site_pin - take a setting, "NAME=VALUE".  false: there is no such. */

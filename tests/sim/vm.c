@@ -40,7 +40,12 @@ static void
 completed(struct loop_request *done, int answer)
 {
     struct vm_request *r = (struct vm_request *)done;
+    const struct request *q = &done->request;
 
+    if (q->lends && q->op == LUN_READ && answer == 0)
+        memcpy(r->data, q->data, q->count);
+    if (q->lends) /* a device that still reads it finds foreign data */
+        buffers_put(&r->vm->buffers, memset(q->data, 0xFF, q->count), q->count);
     r->state = REQUEST_FREE;
     if (!r->vm->killed)
         judge_answer(r, -answer);
@@ -48,6 +53,19 @@ completed(struct loop_request *done, int answer)
         begin(r);
         ring(r->vm);
     }
+}
+
+static void
+submit(struct loop *loop, struct vm_request *r)
+{
+    struct request q = r->request;
+
+    q.lends = site.lends && q.data;
+    if (q.lends)
+        q.data = memcpy(buffers_get(&r->vm->buffers, q.count), q.data, q.count);
+    r->state = REQUEST_SENT;
+    r->loop = (struct loop_request){q, .done = completed};
+    loop_submit(loop, &r->loop);
 }
 
 static struct vm_request *
@@ -84,11 +102,8 @@ run_front_end(void *arg)
     }
     for (;;) {
         event_set(v->doorbell, false);
-        for (struct vm_request *r; (r = oldest_new(v));) {
-            r->state = REQUEST_SENT;
-            r->loop = (struct loop_request){r->request, .done = completed};
-            loop_submit(loop, &r->loop);
-        }
+        for (struct vm_request *r; (r = oldest_new(v));)
+            submit(loop, r);
         loop_turn(loop, 0);
         loop_poll(loop, fds, 1, UINT64_MAX);
     }

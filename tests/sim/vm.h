@@ -3,6 +3,7 @@
 #ifndef DETOUR_TESTS_SIM_VM_H
 #define DETOUR_TESTS_SIM_VM_H
 
+#include "lun/buffers.h"
 #include "plugin/io/loop.h"
 #include "tests/sim/host.h"
 
@@ -32,6 +33,7 @@ struct vm {
     enum fault_kind fate;   /* how its host has lost power */
     struct process *server; /* the process that it is connected to */
     struct file *doorbell;  /* in that process */
+    struct buffers buffers; /* of its front end */
     struct flush_client client;
     uint64_t owed_error;   /* a flush that begins later must fail; 0: none */
     uint64_t wrote;        /* when its last successful write began */

@@ -90,6 +90,7 @@ enum event_kind {
     CHANGED_KEY,
     FLUSH_FAILED,   /* in its kernel */
     KEYS_WERE_SLOW, /* the array has kept its reservation command waiting */
+    WROTE,          /* its kernel has completed a write */
     EVENT_KINDS
 };
 

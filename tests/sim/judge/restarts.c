@@ -158,6 +158,17 @@ has_lost_nvme_key(const struct restart *r, const struct task *t)
                        ~r->from->bit, t->aborted);
 }
 
+/* After a boot, a SCSI host must end its old writes before it sends a new one. */
+static bool
+owes_own_abort(const struct task *t)
+{
+    const struct host *h = t->path->host;
+
+    return site.transport == SCSI && site.fence == FENCE_PR &&
+           h->booted > t->sent &&
+           judge_last(h, t->command.lun, WROTE) > h->booted;
+}
+
 static enum allowance
 allowance_of(const struct restart *r, const struct task *t)
 {
@@ -169,6 +180,8 @@ allowance_of(const struct restart *r, const struct task *t)
         return NOT_ALLOWED;
     if (h != r->from)
         return was_spared(r, h) ? ALLOW_EARLY_START : NOT_ALLOWED;
+    if (owes_own_abort(t))
+        return NOT_ALLOWED;
     if (was_spared(r, h) || died_unnoticed(r) || was_heard_elsewhere(r) ||
         has_lost_nvme_key(r, t) ||
         ((r->warned_of & h->bit) && r->time > r->died + GONE_PATIENCE))
