@@ -18,9 +18,9 @@ check "Fibre Channel's longer timeout is waited for too" \
     holds 'failovers == 0 && excess < 1' "${site[@]}" aborts=silent initiator=fc story=stall:1/0+25
 check "a peer is not fenced for one silent path" \
     holds 'fences == 0' "${site[@]}" aborts=silent story='redirect:1+25 cut:2/0@2+20'
-check "nor at failback for a command that a reset has dropped" \
-    holds 'resets <= 2' think_ms=500 bulk=no hosts=4 initiator=fc aborts=silent preempt=partial \
-    story='unplug:1+2 cut:2@7+3'
+check "nor at failback, if that takes a reset that drops commands" \
+    holds 'fences + resets == 0' think_ms=500 bulk=no initiator=fc aborts=silent preempt=partial \
+    story='redirect:1+2 unplug:1@1+4 hang:2@4+28'
 check "a host whose paths are back waits for its peer only within the budget" \
     holds 'h[1] < 28' "${site[@]}" proven=no story='unplug:1+5 hang:2@4+60'
 check "also if one port loses the peer's commands" \
