@@ -17,6 +17,10 @@
 #define PR_SET_IO_FLUSHER 57
 #endif
 
+#ifndef MADV_POPULATE_WRITE
+#define MADV_POPULATE_WRITE 23
+#endif
+
 void
 memory_keep(void)
 {
@@ -27,6 +31,14 @@ memory_keep(void)
     if (getrlimit(RLIMIT_MEMLOCK, &limit) == 0 &&
         limit.rlim_cur == RLIM_INFINITY)
         mlockall(MCL_CURRENT | MCL_FUTURE | MCL_ONFAULT);
+}
+
+/* One call instead of a fault for each page: requests may be waiting. */
+void
+memory_populate(void *pages, size_t size)
+{
+    if (madvise(pages, size, MADV_POPULATE_WRITE) < 0)
+        memset(pages, 0, size);
 }
 
 uint64_t

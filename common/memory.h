@@ -3,6 +3,7 @@
 #ifndef DETOUR_COMMON_MEMORY_H
 #define DETOUR_COMMON_MEMORY_H
 
+#include <stddef.h>
 #include <stdint.h>
 
 /* memory_keep - be able to write for a host that is short of memory.
@@ -16,6 +17,9 @@
  * threads: before it has others
  */
 void memory_keep(void);
+
+/* memory_populate - make new memory resident.  Its content is undefined. */
+void memory_populate(void *pages, size_t size);
 
 /* memory_available - the host's MemAvailable in bytes, and at least 1; 0 if it
  * cannot be read. */

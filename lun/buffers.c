@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/scoped.h"
+#include "lun/arena.h"
 #include "lun/lun.h"
 
 static pthread_mutex_t shared_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -84,6 +85,13 @@ buffers_put(struct buffers *b, void *buf, size_t size)
                ? lay(b, class, buf, BUFFERS_KEPT)
                : LOCKED(&shared_lock, lay(&shared, class, buf, BUFFERS_SHARED));
     if (!laid)
+        free(buf);
+}
+
+void
+buffers_free(void *buf)
+{
+    if (buf && !arena_return(buf))
         free(buf);
 }
 

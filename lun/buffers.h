@@ -35,6 +35,10 @@ void *buffers_get(struct buffers *b, size_t size);
 /* buffers_put - size as given to buffers_get; NULL is fine. */
 void buffers_put(struct buffers *b, void *buf, size_t size);
 
+/* buffers_free - end the buffer of an abandoned request, which may have been lent
+ * from an arena (lun/arena.h).  NULL is fine.  threads: any */
+void buffers_free(void *buf);
+
 /* buffers_fini - free what is idle in b; the process keeps its share. */
 void buffers_fini(struct buffers *b);
 

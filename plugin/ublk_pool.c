@@ -5,7 +5,6 @@
 #include <errno.h>
 #include <stdbool.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/mman.h>
 #include <sys/param.h>
 
@@ -13,15 +12,12 @@
 #include "common/memory.h"
 #include "lun/buffers.h"
 
-#ifndef MADV_POPULATE_WRITE
-#define MADV_POPULATE_WRITE 23
-#endif
-
 #define MEMORY_PART 32  /* available memory includes dirty pages */
 #define LIMIT_MS    100 /* between two readings of it */
 
-void *
-ublk_pool_allocate(size_t room, size_t size)
+/* A buffer of room bytes, of which the first size are resident. */
+static void *
+allocate(size_t room, size_t size)
 {
     void *buffer = buffers_get(&(struct buffers){0}, room);
 
@@ -29,9 +25,7 @@ ublk_pool_allocate(size_t room, size_t size)
         return NULL;
     if (size < room) /* a huge page would make the rest resident too */
         madvise(buffer, room, MADV_NOHUGEPAGE);
-    /* One call instead of a fault for each page: requests are waiting. */
-    if (madvise(buffer, size, MADV_POPULATE_WRITE) < 0)
-        memset(buffer, 0, size);
+    memory_populate(buffer, size);
     return buffer;
 }
 
@@ -57,7 +51,7 @@ pop(struct ublk_pool *p)
 static bool
 grow(struct ublk_pool *p)
 {
-    void *buffer = ublk_pool_allocate(p->room, p->size);
+    void *buffer = allocate(p->room, p->size);
 
     if (!buffer)
         return false;

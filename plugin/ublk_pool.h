@@ -24,10 +24,6 @@ struct ublk_pool {
     uint64_t limit_ms;
 };
 
-/* ublk_pool_allocate - a buffer outside any pool, as from buffers_get.  It has
- * room bytes, of which the first size are resident.  NULL: no memory. */
-void *ublk_pool_allocate(size_t room, size_t size);
-
 /* ublk_pool_init - allocate the reserve for requests of up to size bytes.
  *
  * room:    bytes of address space for each buffer.  Locked memory returns to

@@ -29,6 +29,8 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "lun/arena.h"
+#include "lun/buffers.h"
 #include "plugin/front.h"
 
 /* The threads take this many tags each, in turn.  Linux gives a VM adjacent tags:
@@ -51,8 +53,9 @@ struct ublk_thread {
     _Atomic uint64_t passed; /* the last barrier; other threads read it */
     struct io_uring ring;
     bool has_ring;
-    STAILQ_HEAD(, slot) waiting;   /* taken from the ring, and not started */
-    STAILQ_HEAD(, slot) aside;     /* older ones that the waiting may pass */
+    STAILQ_HEAD(, slot) waiting; /* taken from the ring, and not started */
+    STAILQ_HEAD(, slot) aside;   /* older ones that the waiting may pass */
+    struct arena *arena; /* of an ordinary device: a buffer for each slot */
     struct ublk_pool small, large; /* of a deep device */
     unsigned lost;                 /* slots that the driver has taken back */
     unsigned nslots;
@@ -229,6 +232,21 @@ copy(const struct slot *s)
         restart(t, "cannot copy the data of a request", n < 0 ? errno : EFAULT);
 }
 
+/* A slot returns to its own buffer once the LUN has released that. */
+static void
+regain_buffer(struct slot *s)
+{
+    struct request *q = &s->r.r.request;
+    char *own = arena_take(s->thread->arena, (size_t)(s - s->thread->slots));
+
+    if (!own)
+        return;
+    if (q->op == LUN_READ)
+        memcpy(own, q->data, q->count);
+    free(q->data);
+    q->data = own;
+}
+
 /* The buffer is a new one if the request was abandoned on the way.  The driver
  * takes a read's data from the address in the answer. */
 static void
@@ -240,6 +258,8 @@ answered(struct front_request *r, int answer)
 
     if (q->lends && !q->data)
         restart(t, "cannot replace a request's buffer", ENOMEM);
+    if (t->arena)
+        regain_buffer(s);
     if (s->pool) {
         if (answer == 0 && q->op == LUN_READ && !has_left(t))
             copy(s);
@@ -437,11 +457,11 @@ make_buffers(struct ublk_thread *t)
     if (is_deep(t))
         return ublk_pool_init(&t->small, room, UBLK_SMALL_IO) == 0 &&
                ublk_pool_init(&t->large, room, room) == 0;
-    for (unsigned i = 0; i < t->nslots; i++) {
-        t->slots[i].r.r.request.data = ublk_pool_allocate(room, room);
-        if (!t->slots[i].r.r.request.data)
-            return false;
-    }
+    t->arena = arena_create(t->nslots, room);
+    if (!t->arena)
+        return false;
+    for (unsigned i = 0; i < t->nslots; i++)
+        t->slots[i].r.r.request.data = arena_take(t->arena, i);
     return true;
 }
 
@@ -483,7 +503,8 @@ ublk_thread_destroy(struct ublk_thread *t)
     if (!t)
         return;
     for (unsigned i = 0; i < t->nslots; i++)
-        free(t->slots[i].r.r.request.data);
+        buffers_free(t->slots[i].r.r.request.data);
+    arena_destroy(t->arena);
     ublk_pool_fini(&t->small);
     ublk_pool_fini(&t->large);
     free(t);

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "lun/iscsi/iscsi_impl.h"
+#include "lun/buffers.h"
 
 static struct iscsi_request *
 request_of(struct lun_io *io)
@@ -60,7 +61,7 @@ void
 iscsi_queue_free(struct iscsi_request *r)
 {
     free(r->ghost);
-    free(r->io.data);
+    buffers_free(r->io.data);
     free(r);
 }
 

@@ -19,6 +19,7 @@
 #include "common/rules.h"
 #include "lun/block/io/io_impl.h"
 #include "lun/block/key/key.h"
+#include "lun/buffers.h"
 #include "lun/disk/quirk.h"
 #include "lun/error.h"
 
@@ -171,7 +172,7 @@ free_list(struct lun_io *io)
     while (io) {
         struct lun_io *next = io->next;
 
-        free(io->data);
+        buffers_free(io->data);
         free(io);
         io = next;
     }

@@ -9,6 +9,7 @@
 #include "common/log.h"
 #include "lun/block/io/io_impl.h"
 #include "lun/block/key/key.h"
+#include "lun/buffers.h"
 
 /* One thread, started when it is first needed.  It watches, edge by edge, the
  * rings that hold something abandoned.  An owner that waits in the kernel reaps
@@ -192,7 +193,7 @@ block_orphan_end(struct block *b, struct block_request *r)
     stop = b->stop;
     pthread_cond_broadcast(&b->moved);
     pthread_mutex_unlock(&b->lock);
-    free(r->io.data);
+    buffers_free(r->io.data);
     free(r);
     if (stop)
         block_reaper_kick(b);

@@ -5,8 +5,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include <sys/mman.h>
 #include <cmocka.h>
 
+#include "lun/arena.h"
 #include "lun/buffers.h"
 #include "lun/lun.h"
 
@@ -82,10 +84,29 @@ test_buffers_idle_in_a_queue_are_bounded(void **state)
     buffers_fini(&b);
 }
 
+static void
+test_arena_stays_until_its_last_buffer_is_freed(void **state)
+{
+    struct arena *a = arena_create(2, 5000);
+    char *first = arena_take(a, 0), *abandoned = arena_take(a, 1);
+
+    (void)state;
+    assert_int_equal((uintptr_t)first % (2 << 20), 0);
+    assert_ptr_equal(abandoned, first + 8192);
+    assert_null(arena_take(a, 1));
+    assert_false(arena_return(abandoned + 8192));
+    buffers_free(first);
+    arena_destroy(a);
+    abandoned[4999] = 1;
+    buffers_free(abandoned);
+    assert_int_equal(mincore(first, 1, &(unsigned char){0}), -1);
+}
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_arena_stays_until_its_last_buffer_is_freed),
         cmocka_unit_test(test_buffers_are_aligned),
         cmocka_unit_test(test_buffers_too_large_is_refused),
         cmocka_unit_test(test_buffers_small_one_stays_with_its_queue),

@@ -345,6 +345,7 @@ test_ublk_slot_gets_a_whole_new_buffer_after_a_hang(void **state)
 {
     (void)state;
     ANSWERS({.error = HANGS});
+    t.keeps_buffer = true;
     memset(t.disk, 'x', sizeof t.disk);
     assert_int_equal(ublk_serve(&device, threads), 0);
     ask(0, UBLK_READ, 0, KiB);
@@ -355,7 +356,13 @@ test_ublk_slot_gets_a_whole_new_buffer_after_a_hang(void **state)
     gate_open_local(&t.gate, 2);
     eventually(atomic_load(&driver.result[0]) == KiB);
     assert_int_equal(driver.data[0][KiB - 1], 'x');
+    assert_ptr_not_equal(driver.data[0], t.left.data);
     assert_true(malloc_usable_size(driver.data[0]) >= device.max_io);
+
+    buffers_free(t.left.data); /* the hung read has completed */
+    assert_int_equal(answer_to(0, UBLK_READ, 0, KiB), KiB);
+    assert_ptr_equal(driver.data[0], t.left.data);
+    assert_int_equal(driver.data[0][KiB - 1], 'x');
 }
 
 /* As for a configuration that has changed. */

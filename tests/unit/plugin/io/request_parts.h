@@ -24,6 +24,7 @@
 
 #include "common/clock.h"
 #include "lun/backend.h"
+#include "lun/buffers.h"
 #include "plugin/io/request.h"
 #include "plugin/route/peers/peers.h"
 
@@ -75,6 +76,7 @@ static struct {
     int extents_result;
     bool by_range;
     struct lun_io left; /* the last that was abandoned */
+    bool keeps_buffer;  /* of that one: the test frees it */
     bool peer_is_slow;  /* session_start: call is answered by the test */
     struct link_call *_Atomic call;
     struct flushes flushes;
@@ -257,7 +259,7 @@ __wrap_lun_io_get(struct lun_queue *q, size_t room)
 static inline void
 free_io(struct lun_io *io)
 {
-    free(io->data);
+    buffers_free(io->data);
     free(io);
 }
 
@@ -373,6 +375,8 @@ __wrap_lun_abandon(struct lun_io *io)
     unlink_io(io->queue, io);
     t.abandoned++;
     t.left = *io;
+    if (t.keeps_buffer)
+        io->data = NULL;
     t.ios_out--;
     free_io(io);
 }
