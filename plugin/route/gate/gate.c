@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The gate: one lock, two lists in order of age, no I/O.
+/* The gate: one lock, lists in order of age, no I/O.
+ *
+ * Several event loops share the lock.  A request takes it twice, to enter and to
+ * finish, and usually neither reads the clock nor walks a list under it.
  *
  * Threads: event loops enter, leave and finish; the router opens, holds,
  * cuts and drains; the monitor asks for the oldest.
@@ -19,10 +22,17 @@
 void
 gate_init(struct gate *g)
 {
+    pthread_mutexattr_t
+        spins; /* sleeping costs more than the lock is held for */
+
     memset(g, 0, sizeof *g);
     TAILQ_INIT(&g->requests);
     TAILQ_INIT(&g->writes);
-    pthread_mutex_init(&g->lock, NULL);
+    TAILQ_INIT(&g->waiters);
+    pthread_mutexattr_init(&spins);
+    pthread_mutexattr_settype(&spins, PTHREAD_MUTEX_ADAPTIVE_NP);
+    pthread_mutex_init(&g->lock, &spins);
+    pthread_mutexattr_destroy(&spins);
     pthread_cond_init(&g->drained, NULL);
 }
 
@@ -39,8 +49,10 @@ list_locked(struct gate *g, struct gate_request *rq)
 {
     rq->listed = true;
     TAILQ_INSERT_TAIL(&g->requests, rq, entry);
-    if (rq->writes)
-        TAILQ_INSERT_TAIL(&g->writes, rq, write);
+    if (!rq->writes)
+        return;
+    TAILQ_INSERT_TAIL(&g->writes, rq, write);
+    rq->alone = footprint_add(&g->footprint, rq->offset, rq->count);
 }
 
 static void
@@ -48,8 +60,16 @@ unlist_locked(struct gate *g, struct gate_request *rq)
 {
     rq->listed = false;
     TAILQ_REMOVE(&g->requests, rq, entry);
-    if (rq->writes)
-        TAILQ_REMOVE(&g->writes, rq, write);
+    if (!rq->writes)
+        return;
+    TAILQ_REMOVE(&g->writes, rq, write);
+    footprint_remove(&g->footprint, rq->offset, rq->count);
+}
+
+static bool
+overlap(const struct gate_request *a, const struct gate_request *b)
+{
+    return a->offset < b->offset + b->count && b->offset < a->offset + a->count;
 }
 
 /* May an older write still change what rq writes? */
@@ -63,9 +83,10 @@ overlapped_locked(const struct gate *g, const struct gate_request *rq)
     if (g->unfinished.writes > 0 ||
         orphans_overlap(&g->orphans, rq->offset, rq->count))
         return true;
+    if (rq->alone)
+        return false;
     while ((o = TAILQ_PREV(o, gate_requests, write))) {
-        if (o->offset < rq->offset + rq->count &&
-            rq->offset < o->offset + o->count)
+        if (overlap(o, rq))
             return true;
     }
     return false;
@@ -117,13 +138,37 @@ wake_locked(const struct gate *g, bool inside)
     }
 }
 
+/* Wakes the loops of the requests that may have waited for this write. */
+static void
+wake_followers_locked(const struct gate *g, const struct gate_request *write)
+{
+    const struct lun_queue *last = NULL;
+    const struct gate_request *rq;
+
+    TAILQ_FOREACH(rq, &g->waiters, waiter) {
+        bool follows = rq->deferred ? rq->op == write->op : overlap(rq, write);
+
+        if (!follows || !rq->queue || rq->queue == last)
+            continue;
+        lun_queue_interrupt(rq->queue);
+        last = rq->queue;
+    }
+}
+
+static void
+set_where_locked(struct gate *g, enum gate_where where)
+{
+    g->route.where = where;
+    g->where = where;
+}
+
 /* Was it open? */
 static bool
 hold_locked(struct gate *g)
 {
     if (g->route.where == GATE_HELD || g->route.where == GATE_CLOSED)
         return false;
-    g->route.where = GATE_HELD;
+    set_where_locked(g, GATE_HELD);
     g->held_ms = g->facts.stalled_ms ? g->facts.stalled_ms : clock_ms();
     return true;
 }
@@ -156,11 +201,9 @@ static void
 arrive_locked(struct gate *g, struct gate_request *rq)
 {
     rq->waited = rq->listed;
-    if (!rq->listed) {
-        rq->begun_ms = rq->progress_ms = clock_ms();
-        rq->lag_ms = clock_real_ms() - rq->begun_ms;
+    if (!rq->listed)
         list_locked(g, rq);
-    }
+    TAILQ_INSERT_TAIL(&g->waiters, rq, waiter);
     rq->held = true;
     g->held++;
     if (g->sealed)
@@ -187,12 +230,13 @@ end_wait_locked(struct gate *g, struct gate_request *rq, int r)
 {
     rq->held = rq->deferred = false;
     g->held--;
+    TAILQ_REMOVE(&g->waiters, rq, waiter);
     if (r == 0) {
         INVARIANT(g->route.where == GATE_LOCAL || g->route.where == GATE_PEER);
         INVARIANT(!rq->writes || writes_alone_locked(g, rq));
         g->inside++;
         rq->inside = true;
-        rq->entered_ms = clock_ms();
+        rq->entered_ms = rq->waited ? clock_ms() : rq->begun_ms;
         rq->route = g->route;
         rq->facts = g->facts;
         if (g->watched && g->route.where == GATE_LOCAL) {
@@ -209,6 +253,10 @@ gate_try(struct gate *g, struct gate_request *rq, unsigned limit_ms)
     int r = -EAGAIN;
     bool deferred;
 
+    if (!rq->listed) { /* no other thread knows it yet */
+        rq->begun_ms = rq->progress_ms = clock_ms();
+        rq->lag_ms = clock_real_ms() - rq->begun_ms;
+    }
     SCOPED_LOCK(&g->lock);
     if (!rq->held)
         arrive_locked(g, rq);
@@ -232,8 +280,7 @@ gate_try(struct gate *g, struct gate_request *rq, unsigned limit_ms)
 bool
 gate_is_open_to(struct gate *g, const struct gate_request *rq)
 {
-    SCOPED_LOCK(&g->lock);
-    return g->route.where == rq->route.where;
+    return g->where == rq->route.where;
 }
 
 static void
@@ -340,24 +387,24 @@ age_ms(const struct gate_request *rq, uint64_t since_ms, uint64_t real_ms)
 void
 gate_finish(struct gate *g, struct gate_request *rq)
 {
+    uint64_t now_ms = clock_ms(), real_ms = clock_real_ms();
+
     SCOPED_LOCK(&g->lock);
     if (rq->inside)
         leave_locked(g, rq, false);
     if (rq->held) /* given up */
         end_wait_locked(g, rq, -ECANCELED);
     if (rq->listed) {
-        uint64_t real_ms = clock_real_ms();
-
         unlist_locked(g, rq);
         g->longest_wait_ms =
             MAX(g->longest_wait_ms, age_ms(rq, rq->begun_ms, real_ms));
         g->recent_wait_ms =
             MAX(g->recent_wait_ms, age_ms(rq, rq->progress_ms, real_ms));
         if (rq->entered_ms)
-            note_latency_locked(g, rq->entered_ms, clock_ms());
+            note_latency_locked(g, rq->entered_ms, now_ms);
         g->answered++;
-        if (rq->writes && g->held > 0)
-            wake_locked(g, false);
+        if (rq->writes)
+            wake_followers_locked(g, rq);
         if (g->sealed)
             pthread_cond_broadcast(&g->drained);
     }
@@ -372,6 +419,7 @@ open_to(struct gate *g, const struct gate_route *to)
 
         INVARIANT(g->inside == 0);
         g->route = *to;
+        set_where_locked(g, to->where);
         g->route.serial = serial;
         g->unfinished = (struct unfinished){0};
         g->trims = g->zeroes = (struct pace){0};
@@ -426,7 +474,7 @@ gate_resume(struct gate *g)
     if (g->route.where != GATE_HELD || g->route.peer != ROUTE_SELF ||
         g->inside == 0 || g->unfinished.writes > 0 || g->cut || g->sealed)
         return false;
-    g->route.where = GATE_LOCAL;
+    set_where_locked(g, GATE_LOCAL);
     wake_locked(g, false);
     return true;
 }
@@ -459,21 +507,21 @@ gate_cut(struct gate *g)
 bool
 gate_is_cut(struct gate *g)
 {
-    SCOPED_LOCK(&g->lock);
     return g->cut;
 }
 
 bool
 gate_is_held(struct gate *g)
 {
-    SCOPED_LOCK(&g->lock);
-    return g->route.where == GATE_HELD;
+    return g->where == GATE_HELD;
 }
 
 bool
 gate_limit_passed(struct gate *g, const struct gate_request *rq,
                   unsigned limit_ms)
 {
+    if (!gate_is_held(g)) /* an idle loop asks for each of its requests */
+        return false;
     SCOPED_LOCK(&g->lock);
     return g->route.where == GATE_HELD &&
            clock_ms() >= limit_locked(g, rq, limit_ms);
@@ -491,7 +539,7 @@ gate_close(struct gate *g)
 {
     SCOPED_LOCK(&g->lock);
     if (!g->sealed)
-        g->route.where = GATE_CLOSED;
+        set_where_locked(g, GATE_CLOSED);
     wake_locked(g, false);
 }
 
@@ -530,14 +578,25 @@ gate_is_sealed(struct gate *g)
     return g->sealed;
 }
 
+/* A loop that was preempted must not set the time back. */
+static void
+advance_time(atomic_uint_fast64_t *time_ms, uint64_t now_ms)
+{
+    uint_fast64_t was_ms = *time_ms;
+
+    while (was_ms < now_ms &&
+           !atomic_compare_exchange_weak(time_ms, &was_ms, now_ms))
+        ;
+}
+
 void
 gate_note_answer(struct gate *g, const struct gate_request *rq)
 {
     uint64_t now = clock_ms();
 
-    atomic_store_explicit(&g->local_answer_ms, now, memory_order_relaxed);
+    advance_time(&g->local_answer_ms, now);
     if (rq->op == LUN_WRITE)
-        atomic_store_explicit(&g->local_write_ms, now, memory_order_relaxed);
+        advance_time(&g->local_write_ms, now);
     atomic_fetch_add_explicit(&g->local_took[slow_bucket(now - rq->entered_ms)],
                               1, memory_order_relaxed);
 }

@@ -31,6 +31,7 @@
 
 #include "lun/paths/monitor.h"
 #include "lun/lun.h"
+#include "plugin/route/gate/footprint.h"
 #include "plugin/route/gate/orphans.h"
 #include "plugin/route/gate/pace.h"
 #include "plugin/route/decide/suspects.h"
@@ -78,9 +79,11 @@ struct gate_request {
     /* set before gate_leave: a peer has answered it, with an error */
     bool failed_at_peer;
     /* the gate's own, guarded by its lock */
-    TAILQ_ENTRY(gate_request) entry; /* in requests */
-    TAILQ_ENTRY(gate_request) write; /* in writes */
+    TAILQ_ENTRY(gate_request) entry;  /* in requests */
+    TAILQ_ENTRY(gate_request) write;  /* in writes */
+    TAILQ_ENTRY(gate_request) waiter; /* in waiters, while it is held */
     bool listed, held, inside;
+    bool alone;           /* it is known to overlap no older write */
     bool deferred;        /* it is held for its turn */
     uint64_t begun_ms;    /* first gate_try: how long the VM waits */
     uint64_t lag_ms;      /* of clock_ms behind clock_real_ms, then */
@@ -108,16 +111,22 @@ struct gate {
     uint64_t held_ms; /* when its route was last lost or stalled; 0: never */
     struct gate_requests requests; /* every one of a VM, oldest first */
     struct gate_requests writes;   /* those among them, likewise */
+    struct gate_requests waiters;  /* those that are held */
     struct orphans orphans;
     struct pace trims, zeroes;
     unsigned inside, held;
     struct unfinished unfinished; /* since the last opening */
-    bool cut; /* since the last opening: whoever waits shall give up */
     bool sealed;
     bool watched;             /* see gate_watch */
     uint64_t longest_wait_ms; /* of any request, ever */
     uint64_t recent_wait_ms;  /* gate_take_wait_ms */
     unsigned long answered;
+    struct footprint footprint; /* of writes */
+    /* Written under lock, and read without it.  footprint and padding keep them out
+     * of the cache lines that each request changes. */
+    _Atomic enum gate_where where; /* as route.where */
+    atomic_bool cut; /* since the last opening: whoever waits shall give up */
+    char padding[128];
     /* by itself */
     atomic_uint_fast64_t local_answer_ms;          /* 0: never */
     atomic_uint_fast64_t local_write_ms;           /* the same for LUN_WRITE */

@@ -349,7 +349,7 @@ test_ublk_slot_gets_a_whole_new_buffer_after_a_hang(void **state)
     memset(t.disk, 'x', sizeof t.disk);
     assert_int_equal(ublk_serve(&device, threads), 0);
     ask(0, UBLK_READ, 0, KiB);
-    eventually(LOCKED(&t.gate.lock, t.gate.inside) == 1 && t.nios == 1);
+    eventually(t.submitted == 1);
     assert_ptr_equal(t.ios[0].data, driver.data[0]);
     gate_cut(&t.gate);
     assert_true(gate_drain(&t.gate, clock_ms() + PATIENCE_MS));

@@ -64,6 +64,7 @@ static struct {
 
     struct lun_io ios[MANY]; /* as submitted, without data */
     size_t nios;
+    atomic_size_t submitted; /* the same count, for another thread */
     struct lun_command commands[MANY];
     size_t ncommands;
     unsigned queues_made, queues_gone, ios_out, abandoned;
@@ -297,6 +298,7 @@ __wrap_lun_submit(struct lun_queue *q, struct lun_io *io)
     while (*end)
         end = &(*end)->next;
     *end = io;
+    t.submitted++;
 }
 
 static inline void

@@ -469,10 +469,43 @@ test_gate_watched_reports_only_the_next_request(void **state)
     leave_and_finish(g, &two);
 }
 
+/* Each request has a loop of its own, which sleeps until it is interrupted. */
+static void
+test_gate_finished_write_wakes_only_its_followers(void **state)
+{
+    struct gate *g = *state;
+    struct lun_queue write_loop = {0}, trim_loop = {0};
+    struct gate_request older = a_write(0, 4096), newer = a_write(3584, 512);
+    struct gate_request apart = a_write(4096, 4096), trims[2];
+
+    open_local(g);
+    for (uint64_t i = 0; i < 2; i++) {
+        trims[i] = a_write((i + 1) << 40, UINT64_C(1) << 39);
+        trims[i].op = LUN_TRIM;
+        trims[i].piece = trims[i].count;
+    }
+    newer.queue = &write_loop;
+    trims[1].queue = &trim_loop;
+    assert_int_equal(gate_try(g, &older, 0), 0);
+    assert_int_equal(gate_try(g, &apart, 0), 0);
+    assert_int_equal(gate_try(g, &newer, 0), -EAGAIN);
+    assert_int_equal(gate_try(g, &trims[0], 0), 0);
+    assert_int_equal(gate_try(g, &trims[1], 0), -EAGAIN);
+    gate_finish(g, &apart);
+    assert_int_equal(write_loop.interrupts + trim_loop.interrupts, 0);
+    gate_finish(g, &older);
+    assert_int_equal(write_loop.interrupts, 1);
+    gate_finish(g, &trims[0]);
+    assert_int_equal(trim_loop.interrupts, 1);
+    gate_finish(g, &newer);
+    gate_finish(g, &trims[1]);
+}
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_gate_finished_write_wakes_only_its_followers),
         TEST(test_gate_holds_until_it_is_opened),
         TEST(test_gate_each_opening_has_its_own_serial),
         TEST(test_gate_limit_includes_a_stall_of_the_route),
