@@ -50,47 +50,40 @@ block_async_measure(struct block *b, const struct device *d)
     if (f.nr_requests / 2 > CAP_USUAL_SHARES)
         f.path_depths = path_depths(d);
     SCOPED_LOCK(&b->io->worker_lock);
-    b->io->cap = cap_for(f);
+    cap_set_limit(&b->io->cap, cap_for(f));
     if (b->io->capped.first)
         pthread_cond_signal(&b->io->submitter_wanted);
 }
 
 static bool
-fits_locked(const struct block *b, const struct lun_io *io)
+try_charge(struct block *b, struct block_request *r)
 {
-    return cap_admits(b->io->cap, b->io->charged, io->count);
-}
-
-static void
-charge_locked(struct block *b, struct block_request *r)
-{
+    if (!cap_charge(&b->io->cap, r->io.count))
+        return false;
     r->shares = cap_shares(r->io.count);
-    b->io->charged.shares += r->shares;
-    b->io->charged.bytes += r->io.count;
+    return true;
 }
 
 bool
 block_async_admit(struct block *b, struct block_request *r, bool charge)
 {
-    SCOPED_LOCK(&b->io->worker_lock);
-    if (b->io->capped.first || !fits_locked(b, &r->io))
+    if (b->io->has_capped)
         return false;
-    if (charge)
-        charge_locked(b, r);
-    return true;
+    return charge ? try_charge(b, r) : cap_has_room(&b->io->cap, r->io.count);
 }
 
+/* has_capped is set before the submitter tries a request.  So either that try sees
+ * this release, or this call sees the flag. */
 void
 block_async_release(struct block *b, struct block_request *r)
 {
     if (r->shares == 0)
         return;
-    SCOPED_LOCK(&b->io->worker_lock);
-    b->io->charged.shares -= r->shares;
-    b->io->charged.bytes -= r->io.count;
+    cap_release(&b->io->cap, r->io.count);
     r->shares = 0;
-    if (b->io->capped.first)
-        pthread_cond_signal(&b->io->submitter_wanted);
+    if (b->io->has_capped)
+        LOCKED(&b->io->worker_lock,
+               pthread_cond_signal(&b->io->submitter_wanted));
 }
 
 /* A worker repeats the whole request, and finds out what is wrong with it. */
@@ -155,10 +148,9 @@ take_batch(struct block *b, struct block_request **batch)
     SCOPED_LOCK(&b->io->worker_lock);
     for (;;) {
         while (n < BATCH && b->io->capped.first &&
-               fits_locked(b, b->io->capped.first)) {
-            batch[n] = block_list_take(&b->io->capped);
-            charge_locked(b, batch[n++]);
-        }
+               try_charge(b, block_request(b->io->capped.first)))
+            batch[n++] = block_list_take(&b->io->capped);
+        b->io->has_capped = b->io->capped.first != NULL;
         if (n > 0 || b->io->worker_stop)
             return n;
         pthread_cond_wait(&b->io->submitter_wanted, &b->io->worker_lock);
@@ -190,6 +182,7 @@ block_async_give(struct block *b, struct block_request *r)
         return -EAGAIN;
     b->io->has_submitter = true;
     block_list_enqueue(&b->io->capped, r);
+    b->io->has_capped = true;
     pthread_cond_signal(&b->io->submitter_wanted);
     return 0;
 }

@@ -294,6 +294,7 @@ block_worker_take_back(struct block *b, struct block_queue *q,
     take_back_from(&b->io->waiting, q, r, &taken);
     take_back_from(&b->io->bulk, q, r, &taken);
     take_back_from(&b->io->capped, q, r, &taken);
+    b->io->has_capped = b->io->capped.first != NULL;
     if (b->io->capped.first) /* a smaller request may be the first now */
         pthread_cond_signal(&b->io->submitter_wanted);
     return taken.first;

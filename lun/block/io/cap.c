@@ -40,3 +40,47 @@ cap_admits(struct cap limit, struct cap in_flight, uint64_t count)
            (in_flight.shares + cap_shares(count) <= limit.shares &&
             in_flight.bytes + count <= limit.bytes);
 }
+
+/* In a word, the bytes are below this, and the shares are multiples of it. */
+#define ONE_SHARE (UINT64_C(1) << 40)
+
+static uint64_t
+pack(unsigned shares, uint64_t bytes)
+{
+    return shares * ONE_SHARE + bytes;
+}
+
+static struct cap
+unpack(uint64_t word)
+{
+    return (struct cap){(unsigned)(word / ONE_SHARE), word % ONE_SHARE};
+}
+
+void
+cap_set_limit(struct cap_account *a, struct cap limit)
+{
+    a->limit = pack(limit.shares, limit.bytes);
+}
+
+bool
+cap_has_room(const struct cap_account *a, uint64_t count)
+{
+    return cap_admits(unpack(a->limit), unpack(a->in_flight), count);
+}
+
+bool
+cap_charge(struct cap_account *a, uint64_t count)
+{
+    uint64_t was = a->in_flight, more = pack(cap_shares(count), count);
+
+    while (cap_admits(unpack(a->limit), unpack(was), count))
+        if (atomic_compare_exchange_weak(&a->in_flight, &was, was + more))
+            return true;
+    return false;
+}
+
+void
+cap_release(struct cap_account *a, uint64_t count)
+{
+    a->in_flight -= pack(cap_shares(count), count);
+}

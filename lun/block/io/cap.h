@@ -10,6 +10,7 @@
 #ifndef DETOUR_LUN_CAP_H
 #define DETOUR_LUN_CAP_H
 
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -36,5 +37,21 @@ unsigned cap_shares(uint64_t count);
 
 /* cap_admits - may count more bytes be sent?  A request alone always may. */
 bool cap_admits(struct cap limit, struct cap in_flight, uint64_t count);
+
+/* A limit and what is in flight, which all threads use without a lock.  Each is a
+ * struct cap in one word.  Begins as zeroes. */
+struct cap_account {
+    _Atomic uint64_t limit, in_flight;
+};
+
+/* cap_set_limit - for the requests that are charged from now on. */
+void cap_set_limit(struct cap_account *a, struct cap limit);
+
+/* cap_has_room - cap_admits at this moment. */
+bool cap_has_room(const struct cap_account *a, uint64_t count);
+
+/* cap_charge - the same; if so, the request counts until cap_release. */
+bool cap_charge(struct cap_account *a, uint64_t count);
+void cap_release(struct cap_account *a, uint64_t count);
 
 #endif

@@ -44,7 +44,8 @@ struct block_io {
     unsigned workers, workers_idle;
     bool worker_stop;
     struct block_list capped; /* for the submitter */
-    struct cap cap, charged;  /* the limit, and what is in the kernel */
+    atomic_bool has_capped;   /* it is not empty; read without the lock */
+    struct cap_account cap;   /* needs no lock */
     bool has_submitter;
     struct block_list slow; /* completed writes, for path_fence.c */
 };

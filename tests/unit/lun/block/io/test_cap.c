@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* How much may be in the kernel, for usual queues and amounts of memory. */
+#include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -50,10 +51,49 @@ test_little_memory_limits_only_large_requests(void **state)
     assert_int_equal(admitted(poor, 4096), 128);
 }
 
+#define THREADS 4
+
+static atomic_uint charged, excesses;
+
+static void *
+charge_and_release(void *account)
+{
+    for (unsigned i = 0; i < 200000; i++) {
+        if (!cap_charge(account, 4096))
+            continue;
+        if (++charged > 1)
+            excesses++;
+        charged--;
+        cap_release(account, 4096);
+    }
+    return NULL;
+}
+
+static void
+test_threads_share_one_limit(void **state)
+{
+    struct cap_account a = {0};
+    pthread_t threads[THREADS];
+
+    (void)state;
+    cap_set_limit(&a, (struct cap){.shares = 2, .bytes = 1 << 20});
+    assert_true(cap_charge(&a, 512));
+    for (unsigned i = 0; i < THREADS; i++)
+        assert_int_equal(
+            pthread_create(&threads[i], NULL, charge_and_release, &a), 0);
+    for (unsigned i = 0; i < THREADS; i++)
+        pthread_join(threads[i], NULL);
+    assert_int_equal(excesses, 0);
+    assert_true(cap_charge(&a, 4096));
+    assert_false(cap_has_room(&a, 4096));
+    assert_false(cap_charge(&a, 4096));
+}
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_threads_share_one_limit),
         cmocka_unit_test(test_the_depth_follows_the_queues_of_device_and_paths),
         cmocka_unit_test(test_little_memory_limits_only_large_requests),
     };
