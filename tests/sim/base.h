@@ -17,7 +17,8 @@
 #define PATHS_MAX   4
 #define LUNS_MAX    5
 #define PLUGINS_MAX (3 + LUNS_MAX - 1) /* only the first LUN has several */
-#define DEPTH_MAX   64                 /* of a VM */
+#define LOOPS_MAX   4
+#define DEPTH_MAX   64 /* of a VM */
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 #define BIT(n)       (UINT64_C(1) << (n))

@@ -100,6 +100,7 @@ static struct setting {
     {SETTING(luns, "1 to 5 on the same sessions; each further one has one plugin")
      {{1, 16}, {2, 2}, {3, 1}}},
     {SETTING(depth, "a VM's requests in flight, 1 to 64") {{4}}},
+    {SETTING(loops, "1 to 4 that share a VM's requests, as with ublk") {{1}}},
     {SETTING(queue_depth, "of a SCSI disk") {{32}}},
     {SETTING(window, "the commands that the array allows an iSCSI session")
      {{128}}},
@@ -177,6 +178,7 @@ is_in_range(const unsigned *value, unsigned long n)
         {&site.polling_s, 1, NUMBER_MAX},
         {&site.luns, 1, LUNS_MAX},
         {&site.depth, 1, DEPTH_MAX},
+        {&site.loops, 1, LOOPS_MAX},
         {&site.queue_depth, 1, NUMBER_MAX},
         {&site.window, 1, NUMBER_MAX},
         {&site.capacity, 1, NUMBER_MAX},

@@ -71,7 +71,8 @@ extern struct site {
     unsigned noop_s, fast_io_fail_s, dev_loss_s, polling_s;
     unsigned io_us, cache, pr_ms, pr_in_ms, pr_order;
     unsigned aborts, no_task, abort_ms, preempt, aptpl, spdk;
-    unsigned luns, depth, queue_depth, window, slow_ms, capacity, iops, lends;
+    unsigned luns, loops, lends;
+    unsigned depth, queue_depth, window, slow_ms, capacity, iops;
 } site;
 
 /* site_pin - take a setting, "NAME=VALUE".  false: there is no such. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* A guest that draws requests, and the front end that passes them to the
- * plugin's event loop. */
+ * plugin's event loops. */
 #include "tests/sim/judge/judge.h"
 #include "tests/sim/vm.h"
 
@@ -15,8 +15,10 @@ is_for_bursts(const struct vm_request *r)
 static void
 ring(struct vm *v)
 {
-    if (v->server && v->server->state == PROCESS_ALIVE)
-        event_set(v->doorbell, true);
+    if (!v->server || v->server->state != PROCESS_ALIVE)
+        return;
+    for (unsigned i = 0; i < v->loops; i++)
+        event_set(v->doorbells[i], true);
 }
 
 static void
@@ -63,9 +65,9 @@ submit(struct loop *loop, struct vm_request *r)
     q.lends = site.lends && q.data;
     if (q.lends)
         q.data = memcpy(buffers_get(&r->vm->buffers, q.count), q.data, q.count);
-    r->state = REQUEST_SENT;
     r->loop = (struct loop_request){q, .done = completed};
     loop_submit(loop, &r->loop);
+    r->state = REQUEST_SENT;
 }
 
 static struct vm_request *
@@ -80,33 +82,73 @@ oldest_new(struct vm *v)
     return v->killed || v->plugin->stopping ? NULL : oldest;
 }
 
+/* Threads switch at locks, and this question takes none.  Its answer may be out of
+ * date when the request is sent. */
+REPLACE(bool, gate_is_open_to, struct gate *g, const struct gate_request *rq)
+{
+    bool open = gate_is_open_to(g, rq);
+
+    preempt();
+    return open;
+}
+
+/* The judge expects overlapping writes in the guest's order, so a request waits
+ * until the older ones have reached the gate. */
+static void
+submit_new(struct vm *v, struct loop *loop, unsigned index)
+{
+    struct vm_request *r;
+
+    while ((r = oldest_new(v))) {
+        unsigned owner = (unsigned)(r - v->requests) % v->loops;
+
+        if (owner != index) {
+            event_set(v->doorbells[owner], true);
+            return;
+        }
+        submit(loop, r);
+    }
+}
+
+static void *
+run_loop(void *arg)
+{
+    struct vm *v = arg;
+    struct pollfd fds[1 + LOOP_FDS] = {{event_create(), POLLIN, 0}};
+    struct loop *loop = loop_create(v->plugin->router, 0);
+    unsigned index = v->loops++;
+
+    v->doorbells[index] = file_of(fds[0].fd, NULL);
+    for (;;) {
+        event_set(v->doorbells[index], false);
+        if (v->loops == site.loops)
+            submit_new(v, loop, index);
+        loop_turn(loop, 0);
+        loop_poll(loop, fds, 1, UINT64_MAX);
+    }
+    return NULL;
+}
+
 static void *
 run_front_end(void *arg)
 {
     struct vm *v = arg;
     struct router *router = v->plugin->router;
-    struct pollfd fds[1 + LOOP_FDS] = {{event_create(), POLLIN, 0}};
-    struct loop *loop;
 
     if (router_get_lun(router, &(struct router_lun){0}, 0) < 0)
         return NULL;
-    loop = loop_create(router, 0);
     v->client = (struct flush_client){0};
     flushes_join(lun_flushes(router_own_lun(router)), &v->client);
     v->owed_error = 0;
     v->server = current;
-    v->doorbell = file_of(fds[0].fd, NULL);
+    v->loops = 0;
     EACH_REQUEST(r, v) {
         if (r->state == REQUEST_SENT)
             r->state = REQUEST_NEW;
     }
-    for (;;) {
-        event_set(v->doorbell, false);
-        for (struct vm_request *r; (r = oldest_new(v));)
-            submit(loop, r);
-        loop_turn(loop, 0);
-        loop_poll(loop, fds, 1, UINT64_MAX);
-    }
+    for (unsigned i = 1; i < site.loops; i++)
+        spawn(current, run_loop, v);
+    return run_loop(v);
 }
 
 void

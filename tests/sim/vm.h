@@ -32,8 +32,9 @@ struct vm {
     bool paused;            /* for a migration: it sends no new request */
     enum fault_kind fate;   /* how its host has lost power */
     struct process *server; /* the process that it is connected to */
-    struct file *doorbell;  /* in that process */
     struct buffers buffers; /* of its front end */
+    unsigned loops;         /* that serve it in that process so far */
+    struct file *doorbells[LOOPS_MAX];
     struct flush_client client;
     uint64_t owed_error;   /* a flush that begins later must fail; 0: none */
     uint64_t wrote;        /* when its last successful write began */
