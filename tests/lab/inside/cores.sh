@@ -13,7 +13,7 @@ LOCAL_JOBS=(read write large single one-vm sync)
 # The arguments of tests/bench/busy-vms.c
 declare -A JOB=([read]="4 32 4 read 4000" [write]="4 32 4 write 4000" [large]="4 16 128 read 1000"
     [single]="1 1 4 read 500" [one-vm]="1 32 4 read 4000" [sync]="4 1 4 sync 1000"
-    [deadline]="4 32 4 read 4000")
+    [deadline]="4 32 4 read 4000" [redirected]="4 32 4 read 2000")
 
 # measure SERVER JOB...
 measure() {
@@ -52,9 +52,20 @@ replace_plugin() {
     reads "$DEVICE" 4 64 10 >/dev/null || lab_failed "the next plugin does not serve"
 }
 
+# measure_redirected THREADS CONNECTIONS
+measure_redirected() {
+    LAB_UBLK_THREADS=$1 LAB_LUN_CONFIG="connections = $2" replace_plugin
+    nap 3000 # until all connections are ready
+    { within 30000 post plugin-a-vm /redirect '{"peer": "b"}' &&
+        within 30000 route_is a "redirected b"; } || lab_failed "a is not redirected"
+    measure "threads-$1-connections-$2" redirected
+    { post plugin-a-vm /return && within 30000 route_is a local; } >/dev/null ||
+        lab_failed "a does not return"
+}
+
 { insmod /modules/null_blk.ko gb=64 irqmode=2 completion_nsec=200000 hw_queue_depth=256 &&
     echo none >/sys/block/nullb0/queue/scheduler &&
-    dmsetup create flash --uuid mpath-flash \
+    dmsetup create flash --uuid mpath-360014055a5a000200000000000000001 \
         --table "0 $((64 << 21)) multipath 0 0 1 1 service-time 0 1 0 /dev/nullb0"; } ||
     lab_failed "no multipath device"
 own_disk $MAP
@@ -80,4 +91,11 @@ fi
 LAB_WRAP=(env "BENCH_LOCKS=$LAB_DIR/locks" "LD_PRELOAD=$BUILD/tests/bench/locks.so")
 replace_plugin
 BENCH_LOCKS=$LAB_DIR/locks measure locks read write
+
+LAB_WRAP=() LAB_HOSTS=(a b) LAB_DEVICE[b]=$MAP
+host_config b
+start_proxy b
+measure_redirected 1 2
+measure_redirected 4 2
+measure_redirected 4 4
 lab_end
