@@ -361,7 +361,22 @@ hold_locked(struct block_request *r, int error)
     return give_locked(r, path_fence_give) == 0;
 }
 
-/* The kernel's answer to a read or write that is wanted.
+/* Does a kernel thread carry out this request of the ring? */
+static bool
+is_async(const struct block_request *r)
+{
+    return r->shares > 0 || r->io.op == LUN_FLUSH;
+}
+
+/* -EBADF: the slot was emptied before a kernel thread came to the request. */
+static bool
+was_not_started(int res)
+{
+    return res == -EAGAIN || res == -EINTR || res == -ECANCELED ||
+           res == -EBADF;
+}
+
+/* The kernel's answer to a request that is wanted.
  * returns: the registration that met a conflict, or 0 */
 static uint64_t
 answer_locked(struct block_request *r, int res)
@@ -370,10 +385,10 @@ answer_locked(struct block_request *r, int res)
     bool again = false;
     int err = res;
 
-    /* -EBADF: the slot was emptied before a kernel thread came to the request
-     */
-    if (res == -EAGAIN || res == -EINTR || res == -ECANCELED || res == -EBADF) {
+    if (was_not_started(res)) {
         again = true;
+    } else if (r->io.op == LUN_FLUSH) {
+        return done_locked(r, res); /* a second one would hide a failure */
     } else if (res == -EOPNOTSUPP) {
         again = true;
         if (q->device)
@@ -412,8 +427,12 @@ block_queue_drain_locked(struct block_queue *q, struct lun_io **orphans)
             continue;
         }
         q->in_ring--;
-        q->in_async -= r->shares > 0;
+        q->in_async -= is_async(r);
         block_async_release(q->b, r);
+        if (r->io.op == LUN_FLUSH && res < 0 && !was_not_started(res)) {
+            r->io.flush_failed = true; /* also for lun_unreaped */
+            r->io.error = res;
+        }
         if (r->abandoned || q->dead) {
             if (r->abandoned)
                 q->given_up--;
@@ -523,28 +542,38 @@ ring_is_ready_locked(struct block_queue *q)
     return q->has_ring && !q->slot_empty;
 }
 
-static bool
-put_in_ring_locked(struct block_queue *q, struct block_request *r)
+static void
+prepare_transfer(struct io_uring_sqe *sqe, const struct block_request *r)
 {
-    struct io_uring_sqe *sqe = get_sqe(q);
-    struct lun_io *io = &r->io;
+    const struct lun_io *io = &r->io;
 
-    if (!sqe)
-        return false;
     if (io->op == LUN_READ)
         io_uring_prep_read(sqe, SLOT_DEVICE, io->data, (unsigned)io->count,
                            io->offset);
     else
         io_uring_prep_write(sqe, SLOT_DEVICE, io->data, (unsigned)io->count,
                             io->offset);
-    sqe->flags |= IOSQE_FIXED_FILE | (r->shares ? IOSQE_ASYNC : 0);
     sqe->rw_flags = r->shares ? 0 : RWF_NOWAIT;
     if (io->op == LUN_WRITE && (io->flags & LUN_FUA))
         sqe->rw_flags |= RWF_DSYNC;
+}
+
+static bool
+put_in_ring_locked(struct block_queue *q, struct block_request *r)
+{
+    struct io_uring_sqe *sqe = get_sqe(q);
+
+    if (!sqe)
+        return false;
+    if (r->io.op == LUN_FLUSH)
+        io_uring_prep_fsync(sqe, SLOT_DEVICE, IORING_FSYNC_DATASYNC);
+    else
+        prepare_transfer(sqe, r);
+    sqe->flags |= IOSQE_FIXED_FILE | (is_async(r) ? IOSQE_ASYNC : 0);
     io_uring_sqe_set_data(sqe, r);
     r->where = BLOCK_RING;
     q->in_ring++;
-    q->in_async += r->shares > 0;
+    q->in_async += is_async(r);
     q->unsent++;
     return true;
 }
@@ -567,6 +596,18 @@ start_capped_locked(struct block_queue *q, struct block_request *r)
     return give_locked(r, block_async_give);
 }
 
+/* Without a write cache, Linux completes a flush at once.  An event loop's kernel
+ * thread can then make the call between its reads and writes, which saves waking
+ * a worker.  The call is never skipped: Linux may have just learnt of a cache. */
+static bool
+is_quick_flush(const struct block_queue *q, const struct block_request *r)
+{
+    bool linux_discards = r->flush_ticket == 0;
+
+    return r->io.op == LUN_FLUSH && r->io.cache == VIEW_CACHE_NONE &&
+           linux_discards && q->poll_fd >= 0 && !q->b->unsure;
+}
+
 static int
 start_locked(struct block_queue *q, struct block_request *r)
 {
@@ -579,6 +620,9 @@ start_locked(struct block_queue *q, struct block_request *r)
     if (d->own_log && lun_op_writes(r->io.op))
         r->io.flags |= LUN_FUA;
     r->flush_ticket = d->flush_ticket;
+    if (is_quick_flush(q, r) && ring_is_ready_locked(q) &&
+        put_in_ring_locked(q, r))
+        return 0;
     if (!moves || q->b->unsure ||
         (d->max_transfer && r->io.count > d->max_transfer))
         return give_locked(r, block_worker_give);

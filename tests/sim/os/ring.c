@@ -137,6 +137,8 @@ execute(const struct ring_request *q)
         return f->type->read(f, data, s->len, (off_t)s->off);
     case IORING_OP_WRITE:
         return f->type->write(f, data, s->len, (off_t)s->off, (int)s->rw_flags);
+    case IORING_OP_FSYNC:
+        return f->type->sync(f);
     case IORING_OP_POLL_ADD:
         return await_input(q->ring, f);
     case IORING_OP_URING_CMD:
