@@ -29,6 +29,13 @@ $(error T=$(T) is not a number of minutes, as in make soak T=60)
 endif
 endif
 
+# $(call named,TEST...): those whose file name contains a word of T.  A word with a
+# slash is looked for in the whole path.
+SCRIPTS  := $(sort $(wildcard $(patsubst %,tests/%/*.sh,cli fault/* lab model sim/stories)))
+matching  = $(strip $(foreach t,$(2),\
+	      $(if $(findstring $(1),$(if $(findstring /,$(1)),$(t),$(notdir $(t)))),$(t))))
+named     = $(if $(T),$(sort $(foreach w,$(T),$(call matching,$(w),$(1)))),$(1))
+
 # These goals install the packages that they need.  The rest of this file asks
 # pkg-config for those packages, so a second make runs the goals afterwards.  A
 # test whose package cannot be installed is skipped.  Each goal builds in
@@ -38,8 +45,8 @@ INSTALLING := $(IN_LAB) check check-deploy check-all model model-large demo faul
               bench lint fuzz
 ifneq ($(and $(filter 0,$(MAKELEVEL)),$(filter $(INSTALLING),$(GOALS))),)
 
-NAMED_TIERS = $(shell grep -s '^. tier: ' tests/*/*.sh | sed -E 's/:. tier:|;.*//g' | \
-	        grep $(patsubst %,-e '%.* ',$(T)) | cut -d ' ' -f 2)
+NAMED_TIERS = $(shell grep -s '^. tier: ' $(call named,$(SCRIPTS)) </dev/null | \
+	        sed -E 's/.*. tier: |;.*//g')
 PURPOSES   := $(filter check demo model bench lint fuzz,$(GOALS:model-large=model)) \
               $(if $(filter $(IN_LAB) bench,$(GOALS)),check faults) \
               $(if $(filter harm harm-mutants soak tour fault,$(GOALS)),harm) \

@@ -4,7 +4,7 @@
  * A fault test that passes proves little unless it fails without the rule it
  * is about.  `make RULES=1 BUILD=build/rules` builds programs that read
  * DETOUR_LEAVE_OUT=NAME[,NAME] from the environment, once, and leave those
- * rules out (tests/fault/ghost-*.sh).  In every other build rule_kept is the
+ * rules out (tests/fault/stale/ghost-*.sh).  In every other build rule_kept is the
  * constant true and nothing of this is left in the programs.
  */
 #ifndef DETOUR_RULES_H

@@ -100,7 +100,7 @@ $(BUILD)/tests/bench/%: $(BUILD)/tests/bench/%.o $(BUILD)/libcommon.a
 tests: all $(UNIT) $(TOOLS) $(SMALL_VM)
 
 # The ghost tests show first that they find a ghost: without the rule.
-GHOSTS    := $(wildcard tests/fault/ghost-*.sh)
+GHOSTS    := $(wildcard tests/fault/stale/ghost-*.sh)
 .PHONY: rules ghosts
 rules:
 	@$(MAKE) BUILD=$(BUILD)/rules RULES=1 all
@@ -110,11 +110,7 @@ ghosts: all rules $(TOOLS)
 	  prove --exec tests/run-one --timer $(PROVE_FLAGS) $(TESTS_$@)
 
 # $(call tier,TIER...): the scripts whose "# tier:" line names one of them.
-# $(call named,TEST...): those whose file name contains a word of T.
-SCRIPTS  := $(sort $(wildcard $(patsubst %,tests/%/*.sh,cli fault lab model sim/stories)))
 tier      = $(shell grep -lw $(patsubst %,-e '^. tier: %',$(1)) $(SCRIPTS) </dev/null)
-named     = $(if $(T),$(sort $(foreach w,$(T),$(foreach t,$(1),\
-	      $(if $(findstring $(w),$(t)),$(t))))),$(1))
 QUICK    := $(call tier,quick) $(UNIT)
 CHECKED  := $(call named,$(if $(T),$(SCRIPTS) $(UNIT),$(QUICK)))
 # What each goal runs.  Every word of T must match one of these tests.
@@ -125,7 +121,7 @@ TESTS_check-all    = $(call named,$(QUICK) $(call tier,faults deploy model))
 TESTS_fault        = $(call named,$(filter tests/fault/%,$(SCRIPTS)))
 TESTS_ghosts       = $(call named,$(GHOSTS))
 UNMATCHED := $(strip $(foreach g,$(GOALS),$(if $(value TESTS_$(g)),\
-	       $(foreach w,$(T),$(if $(findstring $(w),$(TESTS_$(g))),,$(w))))))
+	       $(foreach w,$(T),$(if $(call matching,$(w),$(TESTS_$(g))),,$(w))))))
 ifneq ($(UNMATCHED),)
 $(error no test matches: $(UNMATCHED))
 endif
@@ -226,7 +222,7 @@ lint:
 format:
 	clang-format -i $(foreach d,$(PARTS) tests,$(call below,$(d),*.[ch]))
 shellcheck:
-	shellcheck $(wildcard tests/*/*.sh tests/lab/*/*.sh tests/sim/*/*.sh) tests/run-one \
+	shellcheck $(wildcard tests/*/*.sh $(patsubst %,tests/%/*/*.sh,fault lab sim)) tests/run-one \
 	  tests/lab/lab $(addprefix tests/lab/machine/,init obey start files array paths ocfs2) \
 	  tests/run-faults tests/lib/vm-init tests/demo/demo \
 	  tests/bench/bench deploy/install-deps deploy/install-units \

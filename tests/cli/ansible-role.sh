@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: deploy; needs: ansible-playbook qemu-storage-daemon
 # Two guards of the Ansible role: the names of variables, and the reconnect delay.
-# tests/fault/adoption-role.sh runs the whole role.
+# tests/fault/deploy/adoption-role.sh runs the whole role.
 #
 # Needs $BUILD with the plugin.
 set -u

@@ -5,7 +5,7 @@
 #
 # Goal: a verifying VM sees no error and no wrong data across a restart of the
 # plugin, a failover, a backup, live migrations, and an outage of all paths that is
-# longer than queue_limit.  tests/fault/libvirt-device.sh has the other definition.
+# longer than queue_limit.  tests/fault/vm/libvirt-device.sh has the other definition.
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"

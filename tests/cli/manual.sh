@@ -71,7 +71,7 @@ is "each gap in the internals has an entry in the guarantees" \
     "$(grep '^### ' docs/internals/gaps.md | grep -vxFf docs/guarantees.md)" ""
 is "a user's page links to the internals at most once" \
     "$(grep -oF '](internals/' docs/*.md | uniq -d)" ""
-# tests/fault/proxmox-setup.sh runs the command of the Proxmox VE page.
+# tests/fault/deploy/proxmox-setup.sh runs the command of the Proxmox VE page.
 check "the README has the same command for the set-up" \
     grep -xF "$(sed -n 's/^ *\(h1# detour-proxmox setup\) STORAGE/\1 san/p' README.md | grep . || echo none)" docs/proxmox.md
 # libvirt refuses an error policy on a vhost-user disk.

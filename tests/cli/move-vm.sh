@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: deploy; needs: virsh
 # The definitions that detour-move-vm writes, for VMs of libvirt's test driver.
-# tests/fault/adoption.sh migrates real ones.
+# tests/fault/deploy/adoption.sh migrates real ones.
 set -u
 
 cd "$(dirname "$0")/../.." || exit 1

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: quick
 # A plugin takes a changed detour.conf over under a VM that stays connected, here
-# on one host with a file; tests/fault/plugin-reload.sh has the SAN.
+# on one host with a file; tests/fault/process/plugin-reload.sh has the SAN.
 #
 # Needs $BUILD with the plugin, detourctl and tests/tools/vmio.
 set -u

@@ -350,7 +350,7 @@ check "the silent client is cut off" eventually gone_pid "$silent"
 log_says "and the log says so" "handshake timed out"
 begin=$(now_ms)
 stop_proxy a
-# Clients time out after 10 s.  tests/fault/sigterm-during-hang.sh measures the promised 2 s.
+# Clients time out after 10 s.  tests/fault/process/sigterm-during-hang.sh measures the promised 2 s.
 at_most "SIGTERM ends it" $(($(now_ms) - begin)) 9000
 check "b's session ended with it" eventually grep -q ended "$LAB_DIR/held-b"
 check "nothing is left in rundir but locks" \

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: quick
-# detourctl report has the facts and no secret.  fault/drift.sh runs it without paths.
+# detourctl report has the facts and no secret.  fault/admin/drift.sh runs it without paths.
 set -u
 
 TOP=$(realpath "$(dirname "$0")/../..")

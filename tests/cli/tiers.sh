@@ -11,10 +11,11 @@ trap 'rm -rf "$dir"' EXIT
 
 line='^# tier: (quick|faults|deploy|model|long)(; needs:( [a-z0-9_.-]+)+)?$'
 is "every script names its tier in its first three lines" "$(
-    for script in tests/{cli,fault,lab,model,sim/stories}/*.sh; do
+    for script in tests/{cli,fault/*,lab,model,sim/stories}/*.sh; do
         head -n 3 "$script" | grep -qE "$line" || echo "$script"
     done
 )" ""
+is "every fault has a subject, or make would not find it" "$(find tests/fault -maxdepth 1 -type f)" ""
 
 # script NAME NEEDS COMMANDS
 script() {

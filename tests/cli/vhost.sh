@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: quick; needs: namespaces
-# vhost=PATH, with a scripted VM.  tests/fault/libvirt-vhost.sh has a real one.
+# vhost=PATH, with a scripted VM.  tests/fault/vm/libvirt-vhost.sh has a real one.
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"

@@ -92,7 +92,7 @@ start_proxy() {
 }
 
 # Fault scripts use the .fast socket, as VMs should; LAB_SOCKET=nbdkit: nbdkit's.
-[[ ! $0 -ef $LAB_TOP/tests/fault/${0##*/} ]] || : "${LAB_SOCKET=loop}"
+[[ $(realpath -- "$0") != "$LAB_TOP"/tests/fault/* ]] || : "${LAB_SOCKET=loop}"
 
 # start_keeper HOST [CLIENT] - unless it runs, or that release has none.
 start_keeper() {

@@ -48,7 +48,7 @@ endif
 # stories, tests/run builds it while other tests wait.
 ifeq ($(findstring thread,$(SANITIZE)),)
 SIM_GOALS := $(foreach g,check check-faults check-all fault,\
-	       $(if $(filter tests/fault/sim%,$(TESTS_$(g))),$(g)))
+	       $(if $(filter tests/fault/search/sim%,$(TESTS_$(g))),$(g)))
 $(SIM_GOALS): simulator
 check check-all: export MAKE_SIMULATOR := $(MAKE) --silent simulator
 endif

@@ -2,7 +2,7 @@
 # The manual's <disk type='block'> on /dev/detour/vmstore, over dm-multipath.
 # shellcheck shell=bash disable=SC2034 # what the lab's words read
 #
-# Goal: as in tests/cli/libvirt-socket.sh.  tests/fault/libvirt-device.sh puts
+# Goal: as in tests/cli/libvirt-socket.sh.  tests/fault/vm/libvirt-device.sh puts
 # libvirt, QEMU and the manual into the guest.
 
 # shellcheck source=tests/lab/inside/guest.sh

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # The checks that hold for Proxmox VE and for its stand-ins alike.  detourctl is a
-# stand-in here; tests/fault/proxmox-start.sh has the real one.
+# stand-in here; tests/fault/ha/proxmox-start.sh has the real one.
 # shellcheck shell=bash
 
 VOLUME=san:vm-100-disk-0

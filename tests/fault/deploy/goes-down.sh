@@ -1,0 +1,81 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# tier: long; needs: root namespaces
+# A host is rebooted while nobody reaches the LUN, with a file system on its device.
+#
+# Goal: it goes down within two minutes all the same, and its log says what was lost.  What
+# was synced is there when it has come up again.  With the LUN there nothing is lost.
+#
+# Timeline: a writes to /vms, on /dev/detour/disk; all paths of a and of its peer go
+# silent; a writes on, and is rebooted; the paths are back, and a comes up; it writes
+# once more, and is rebooted at once.
+
+# shellcheck source=tests/lib/lab.sh
+. "$(dirname "$0")/../../lib/lab.sh"
+# shellcheck source=tests/lab/outside/debian.sh
+. "$LAB_TOP/tests/lab/outside/debian.sh"
+LAB_HOSTS=(a b)
+BOOT=${BOOT:-400000} # ms: every instruction is translated
+LIMIT=120000 # most of it the emulation's; systemd alone would wait for 3 minutes
+if [[ ! ${LAB_DIR-} ]]; then
+    set_up debian_possible
+fi
+lab_enter "$@"
+
+# on COMMAND - of a; what it says is shown when a check fails.
+on() {
+    machine_sh a "$*"
+}
+
+dump() {
+    tail -n 60 "$LAB_DIR/log/console-a" | sed 's/^/# /'
+}
+
+boot() {
+    { debian_on a && machine_wait a "$BOOT"; } || lab_failed "a does not come up"
+}
+
+# goes_down NAME LIMIT_MS
+goes_down() {
+    local begin
+    begin=$(now_ms)
+    on "systemctl reboot --no-block"
+    within 300000 machine_dead a
+    at_most "$1" $(($(now_ms) - begin)) "$2"
+}
+
+lost() {
+    on "journalctl --quiet --boot -1 --output cat --unit 'detour-d*'" |
+        grep 'the LUN is not responding'
+}
+
+lab_up
+power_off a
+start_proxy b
+debian_new a || lab_failed "no Debian for a"
+boot
+check "its units start" on "systemd-sysusers && systemctl daemon-reload &&
+    systemctl enable --now detour-proxy detour-plugin@$LAB_LUN detour-device@$LAB_LUN"
+check "a file system" on "mkfs.ext4 -q /dev/detour/$LAB_LUN && mkdir /vms &&
+    echo '/dev/detour/$LAB_LUN /vms ext4 _netdev,nofail,x-systemd.requires=detour-device@$LAB_LUN.service 0 0' >>/etc/fstab &&
+    systemctl daemon-reload && systemctl start vms.mount &&
+    echo synced >/vms/synced && sync"
+black_hole a
+black_hole b
+on "dd if=/dev/zero of=/vms/lost bs=1M count=8" >/dev/null
+goes_down "a goes down without the LUN" $LIMIT
+
+heal_path a 1
+heal_path a 2
+boot
+is "its log says what was lost" "$(lost)" \
+    "disk: the LUN is not responding: writes to /dev/detour/disk that are still in the page cache are lost"
+check "the file system is there" within 60000 on "mountpoint /vms"
+is "with what was synced" "$(on "cat /vms/synced")" synced
+on "echo late >/vms/late"
+goes_down "a goes down with the LUN" $LIMIT
+check "the file system is clean" e2fsck -fn "$LAB_DIR/lun1"
+is "what was written at last is there" \
+    "$(debugfs -R "cat /late" "$LAB_DIR/lun1" 2>/dev/null)" late
+((TAP_FAILED == 0)) || dump
+lab_end

@@ -1,0 +1,59 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# tier: faults; needs: namespaces
+# Hosts of the last release and of this code fail over through each other.
+#
+# Goal: in both directions, a write that the target holds takes no effect after a
+# newer one, whether it hangs on the host's own path or on a peer's.
+# Timeline: a runs one version, b and c the other.  a's write is held and a loses
+# its paths; it fails back; a is redirected to b, its write is held there and b
+# freezes.  Then the versions change places, on the same state directories.
+
+# shellcheck source=tests/lib/ghost.sh
+. "$(dirname "$0")/../../lib/ghost.sh"
+# shellcheck source=tests/lib/release.sh
+. "$LAB_LIB/release.sh"
+release_needed
+lab_enter "$@"
+
+on_own_path() {
+    hold_write old request "" max=1
+    vm a write old 0 O
+    caught old || return
+    black_hole a
+    overtake a old || return
+    route_is a "redirected *" || not_so "a is $(route_of a)" || return
+    content a 0
+}
+
+on_peers_path() {
+    redirect a b || return
+    hold_write old request b
+    vm a write old 0 O
+    caught old || return
+    freeze proxy-b
+    overtake a old || return
+    [[ $(route_of a) != "redirected b" ]] || not_so "a is still at b" || return
+    thaw proxy-b
+    settle
+    content a 0
+}
+
+# mixed NAME CLIENT-BUILD PEER-BUILD
+mixed() {
+    ghost_kill
+    BUILD=$3 start_proxy b
+    BUILD=$3 start_proxy c
+    BUILD=$2 start_plugin a
+    expect_clean "$1, held on its own path" on_own_path
+    expect_clean "$1, held on a peer's path" on_peers_path
+    check "$1: it fails back" calm
+}
+
+GHOST_ROUNDS=1
+san_that_holds
+lab_up
+mixed "an old host through new peers" "$RELEASE_TREE/build" "$BUILD"
+mixed "a new host through old peers" "$BUILD" "$RELEASE_TREE/build"
+ghost_kill
+lab_end

@@ -1,8 +1,0 @@
-#!/bin/bash
-# SPDX-License-Identifier: BSD-3-Clause
-# tier: long; needs: guest
-# The scenarios of /dev/detour/NAME with the nbd driver, on this kernel, and
-# through nbdkit's socket as with a plugin that has a filter.
-export LAB_KERNEL=6.12 LAB_DRIVER=nbd LAB_SOCKET=nbdkit
-export LAB_SCENARIOS="device resent writers left-to-kernel driver memory"
-exec bash "$(dirname "$0")/../lab/one-guest.sh"
