@@ -31,14 +31,14 @@ when() { TZ=UTC git log -1 --format=%cd --date=format-local:%Y%m%d%H%M%S; }
 sed -i '1s/) [^;]*;/) UNRELEASED;/' debian/changelog && commit before
 is "before the release" "$(deploy/version "$version")" "$version~g$(short)"
 is "its packages sort before the release" "$(suffix)" "~$(when)"
-sed -i '1s/UNRELEASED/unstable/' debian/changelog && commit release
+sed -i '1s/UNRELEASED/unstable/' debian/changelog && commit "release: $version"
 is "the release" "$(deploy/version "$version")$(suffix)" "$version"
-git tag "v$version"
-git clone -q --depth 1 "file://$PWD" "$dir/tagged"
-is "its shallow clone" "$("$dir/tagged/deploy/version" "$version")" "$version"
+git clone -q --depth 1 "file://$PWD" "$dir/release"
+is "its shallow clone" "$("$dir/release/deploy/version" "$version")" "$version"
 sed -i 's/maintainers@/team@/' debian/changelog && commit later
+git tag "v$version"
 later=$version+g$(short)
-is "after it, though the changelog has changed" "$(deploy/version "$version")" "$later"
+is "after it, though the changelog has changed and a tag is there" "$(deploy/version "$version")" "$later"
 git clone -q --depth 1 "file://$PWD" "$dir/shallow"
 is "a shallow clone of that" "$("$dir/shallow/deploy/version" "$version")" "$later"
 git archive --prefix=plain/ HEAD | tar -x -C "$dir"
