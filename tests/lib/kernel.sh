@@ -12,6 +12,7 @@
 # has one processor.  Starting a program there is slow, so keep loads and judges
 # outside.  KERNEL_UBLK=1 gives it Debian 13's kernel with ublk.  KERNEL_ARRAYS=1 gives
 # it a current one that also has the ALUA handler, NVMe over TCP and Fibre Channel (fc.sh).
+# With that kernel, KERNEL_CPUS=N gives it up to four processors.
 
 LAB_BACKEND=${LAB_BACKEND:-iscsi}
 # A host that is the control has no detour: it has LUN 2, open-iscsi's default
@@ -128,15 +129,17 @@ kernel_system() {
     printf '%s\n' "mem=${KERNEL_MEMORY:-384M}" rootflags=/ "init=$LAB_TOP/tests/lib/kernel-init"
 }
 
-# kernel_processor - one of those that this test may use.  A host's kernel and its
+# kernel_processor - KERNEL_CPUS of those that this test may use.  A host's kernel and its
 # programs wake each other all the time, which is slower across processors.
 kernel_processor() {
-    local range ranges allowed=()
+    local i range ranges allowed=()
     read -ra ranges < <(sed -n 's/,/ /g; s/^Cpus_allowed_list://p' /proc/self/status)
     for range in "${ranges[@]}"; do
         mapfile -t -O ${#allowed[@]} allowed < <(seq "${range%-*}" "${range#*-}")
     done
-    echo "${allowed[KERNEL_TURN % ${#allowed[@]}]}"
+    for ((i = 0; i < ${KERNEL_CPUS:-1}; i++)); do
+        echo "${allowed[(KERNEL_TURN + i) % ${#allowed[@]}]}"
+    done | paste -sd ,
 }
 
 # kernel_boot HOST - with its cables; nobody waits for it.
@@ -146,6 +149,7 @@ kernel_boot() {
     kernel_adjust "$1" "$LAB_DIR/kernel-$1"
     system=$(kernel_system "$1") || return 1
     mapfile -t options <<<"$system"
+    [[ ! ${KERNEL_CPUS-} ]] || options+=("ncpus=$KERNEL_CPUS")
     for i in "${!KERNEL_CABLES[@]}"; do
         cable=$1-${KERNEL_CABLES[i]}
         mac=$(kernel_mac "$1" "$i")
@@ -170,6 +174,8 @@ kernel_wait() {
         running "kernel-$1" && ((SECONDS < end)) || return 1
         nap 200
     done
+    [[ ! ${KERNEL_CPUS-} || $(in_host "$1" nproc) == "$KERNEL_CPUS" ]] ||
+        { echo "# $KERNEL_LINUX does not start $KERNEL_CPUS processors" && return 1; }
 }
 
 # kernel_off HOST - power off.  The cables go too.
