@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/daemon.h"
 #include "common/printable.h"
 #include "ctl/ctl_stranded.h"
 #include "ctl/system/text.h"
@@ -25,9 +24,9 @@
 #define NEWS_S 2
 /* By then, a host without a route has reconnected after an undrain. */
 #define RECONNECT_S 10
-/* As the proxy's ExecStop=, each attempt asks systemd for this time.  A
- * long TimeoutStopSec= would also delay the restart of a hung proxy. */
-#define MORE_TIME "EXTEND_TIMEOUT_USEC=90000000"
+/* For the proxy's first answer: a busy host may delay it, but a dead proxy must
+ * not hold up a shutdown.  The unit's watchdog allows as much. */
+#define FIRST_ANSWER_MS 15000
 
 /* Has the process with this status done it?  Either way *text is its state. */
 typedef bool outcome(const struct ctl *c, const json_t *status, char **text);
@@ -330,24 +329,28 @@ ctl_order_drain(struct ctl *c)
 {
     json_auto_t *body = json_pack("{s:s*}", "lun", c->lun);
     uint64_t end_ms = clock_ms() + (uint64_t)c->wait_s * 1000;
+    uint64_t answer_by_ms = clock_ms() + FIRST_ANSWER_MS;
+    bool has_answered = false;
 
-    for (bool first = true;; first = false) {
+    for (;;) {
         json_auto_t *lines = json_array();
         enum attempt result;
 
+        ctl_stranded_extend_stop(c);
         if (ctl_gather(c, false, true) < 0)
             return CTL_CANNOT;
         if (c->n == 0)
             return ctl_none_found(c, "proxy");
-        if (c->wait_s > 0)
-            daemon_notify(MORE_TIME);
         result = try_drain(c, body, &lines);
-        if (result == ATTEMPT_FINAL || clock_ms() >= end_ms ||
-            (first && result == ATTEMPT_UNANSWERED))
+        if (result == ATTEMPT_FINAL || clock_ms() >= end_ms)
             return report(c, lines);
-        if (first)
+        if (!has_answered && result != ATTEMPT_UNANSWERED) {
+            has_answered = true;
             fprintf(stderr, "detourctl: waiting up to %u s: %s\n", c->wait_s,
                     c->calls[0].error);
+        }
+        if (!has_answered && clock_ms() >= answer_by_ms)
+            return report(c, lines);
         ctl_hold_signals();
         if (!ctl_pause(result == ATTEMPT_UNDONE ? RECONNECT_S : NEWS_S))
             return report(c, lines);

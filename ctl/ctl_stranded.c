@@ -2,12 +2,21 @@
 /* Which hosts have no route but through this host's proxy? */
 #include "ctl/ctl_stranded.h"
 
+#include "common/daemon.h"
 #include "ctl/ctl_cluster.h"
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
 #include "health/judge/names.h"
 #include "health/judge/outlook.h"
+
+/* A long TimeoutStopSec= would also delay the restart of a hung proxy. */
+void
+ctl_stranded_extend_stop(const struct ctl *c)
+{
+    if (c->wait_s > 0)
+        daemon_notify("EXTEND_TIMEOUT_USEC=90000000");
+}
 
 static bool
 sees_ready_peer(const json_t *plugin, const char *except)
@@ -68,6 +77,7 @@ ctl_stranded(const struct ctl *c, const json_t *proxy, json_t *silent)
     TEXT_EACH(host, hosts) {
         json_auto_t *status = ask_health(c, host, silent);
 
+        ctl_stranded_extend_stop(c);
         JSON_EACH(share, json_object_get(proxy, "luns")) {
             const char *lun = field_text(share, "lun");
 

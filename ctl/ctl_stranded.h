@@ -17,4 +17,10 @@
  */
 json_t *ctl_stranded(const struct ctl *c, const json_t *proxy, json_t *silent);
 
+/* ctl_stranded_extend_stop - with --wait, as in the proxy's ExecStop=, ask
+ * systemd for more time.  ctl_stranded does so for each host, because every
+ * silent one takes seconds.
+ */
+void ctl_stranded_extend_stop(const struct ctl *c);
+
 #endif
