@@ -26,8 +26,7 @@ IMAGE_TOOLS=(sbin/multipathd sbin/multipath bin/udevadm lib/udev/scsi_id
     sbin/iscsid sbin/iscsiadm sbin/mkfs.ocfs2 sbin/mount.ocfs2
     sbin/fsck.ocfs2 sbin/ocfs2_hb_ctl sbin/sanlock
     sbin/lvm sbin/lvmlockd sbin/mke2fs:sbin/mkfs.ext4 sbin/e2fsck)
-# qemu-nbd: what a host without detour would serve its VMs with.
-IMAGE_PROGRAMS=(nbdkit qemu-nbd sg_persist sg_reset nft)
+IMAGE_PROGRAMS=(nbdkit sg_persist sg_reset nft)
 # For VMs inside of the hosts.
 IMAGE_FILES=("$(command -v "$GUEST_QEMU")" /usr/share/seabios/bios-256k.bin
     /usr/share/qemu/{kvmvapic,multiboot_dma}.bin)

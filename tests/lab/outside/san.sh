@@ -70,15 +70,6 @@ san_possible() {
     unshare "${LAB_UNSHARE[@]}" ip tuntap add dev lab0 mode tap >/dev/null 2>&1
 }
 
-# unplug_path HOST N - the cable is out, and the host sees that; plug_path.
-unplug_path() {
-    machine_qmp "$1" set_link "{\"name\": \"san$2\", \"up\": false}" >/dev/null
-}
-
-plug_path() {
-    machine_qmp "$1" set_link "{\"name\": \"san$2\", \"up\": true}" >/dev/null
-}
-
 # san_settings WHICH - these settings, at the array and on all hosts.
 san_settings() {
     local h
@@ -99,16 +90,9 @@ san_calm() {
     within 60000 peers_serve a
 }
 
-# reset_paths HOST - the array answers both with TCP resets from now on.
-reset_paths() {
-    machine_sh san "array reset $(address "$1" san1)" &&
-        machine_sh san "array reset $(address "$1" san2)"
-}
-
 # heal_path HOST N - whatever was done to it is undone.
 heal_path() {
-    ip link set "$1-san$2" master "san$2" || return 1
-    machine_dead "$1" || plug_path "$1" "$2"
+    ip link set "$1-san$2" master "san$2"
 }
 
 heal_everything() {

@@ -18,6 +18,10 @@ check "nor does one that becomes ready after the refusal" \
     holds 'fences >= 1 && resets == 0 && wait < 4' "${site[@]}" seeds=6 paths=1 story='cut:1+5 flaky+3'
 check "an array without APTPL and aborts can fence" \
     holds 'resets == 1 && wait < 1.5 && others < 0.2' preempt=refused aptpl=refused bulk=no story=cut:1+5
+for fault in cut unplug drop; do
+    check "on LIO, $fault of all paths does not wait for Debian's timers" \
+        holds 'failovers == 1 && wait < 2' preempt=partial bulk=no story=$fault:1+18
+done
 check "the commands that a reset drops cause no chain of failovers" \
     holds 'failovers <= 2 && resets <= 2 && !linux_resets' seeds=2 hosts=6 think_ms=500 io_us=60000 \
     aborts=silent preempt=refused bulk=no story=drop:2+3
