@@ -49,6 +49,12 @@ judge_volume(struct check *k, const char *lun, const struct lvm *lvm,
 {
     bool direct = lvm_uses(lvm, &v->direct), detour = lvm_uses(lvm, &v->detour);
     const char *by = lvm->devices ? "devices file" : "filter";
+    /* A wider pattern would also expose the LUNs and partitions of guests. */
+    TEXT *filter_advice = text_format(
+        "If the host needs it, put \"a|^%s$|\" first in the filter, and check "
+        "that scan includes /dev/detour. If it is a guest's, put \"r|^%s$|\" "
+        "there instead.",
+        v->detour.path, v->detour.path);
 
     if (direct)
         check_add(k, CHECK_BYPASS, lun, INIT_ADVICE,
@@ -62,10 +68,7 @@ judge_volume(struct check *k, const char *lun, const struct lvm *lvm,
             lvm->devices
                 ? "Unless it belongs to a guest, add it with lvmdevices "
                   "--adddev."
-                : "Put \"a|^/dev/detour/|\" first in the filter, and "
-                  "check that scan includes that directory. If the "
-                  "volume group belongs to a guest, reject this device "
-                  "by its name in /dev/detour instead.",
+                : filter_advice,
             "LVM finds no volume group on %s: its %s excludes both that "
             "device and %s.",
             v->detour.path, by, v->direct.path);

@@ -157,8 +157,14 @@ lvm_has "global_filter = [ $map, \"a|.*|\" ]"
 expect "accepted under another name" '^warning: .* on /dev/mapper/vmstore too'
 lvm_has "global_filter = [ \"r|/dev/nbd.*|\", $map ]"
 expect "Proxmox VE's filter hides both" '^warning: LVM finds no volume group'
+lvm_has "global_filter = [ \"r|/dev/nbd.*|\", $map ]"
+advised=$("$BUILD/detourctl" --config "$DIR/conf" --sysroot "$ROOT" check | grep -o '"a|[^"]*"')
+is "the advice accepts no other LUN or partition" "$advised" '"a|^/dev/detour/vmstore$|"'
+new
+lvm_has "global_filter = [ $advised, \"r|/dev/nbd.*|\", $map ]"
+expect "and it works" ""
 lvm_has "global_filter = [ \"a|^/dev/detour/|\", \"r|/dev/nbd.*|\", $map ]"
-expect "unless detour's device is accepted first" ""
+expect "so does accepting all of detour's devices" ""
 lvm_has "global_filter = [ \"r|^/dev/detour/vmstore|\", $map ]"
 expect "a guest's volume group, hidden by name" '^note: '
 lvm_has "global_filter = [ $map ]"
