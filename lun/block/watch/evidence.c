@@ -9,6 +9,7 @@
 #define IDLE_SAMPLES 2 /* before the first question */
 /* The two counters are not read at once, so one sample proves no end. */
 #define MISSED_SAMPLES 4
+#define LASTING_JAM_MS 250
 
 void
 dropped_follow(struct dropped_disk *d, unsigned port, uint64_t now_ms)
@@ -70,6 +71,7 @@ ask_if_due(struct dropped_disk *d, const struct dropped_sample *s,
     if (now_ms < due_ms || (s->given_up && d->cause != DROPPED_ABORT))
         return DROPPED_WAIT;
     d->asked_ms = now_ms;
+    d->asked_at = s->load;
     d->answered_ms = d->window_ms = 0;
     return DROPPED_ASK;
 }
@@ -114,11 +116,25 @@ note_what_has_ended(struct dropped_disk *d, const struct sysfs_load *load,
         d->cause = DROPPED_NO_CAUSE;
 }
 
+/* LUNs share the session's tags and window, so a disk can be full below its depth.
+ * A question that had left the host would be in flight, or have completed. */
+static bool
+holds_question_back(const struct dropped_disk *d, const struct sysfs_load *load,
+                    uint64_t now_ms)
+{
+    return d->asked_ms && !d->answered_ms &&
+           now_ms >= d->asked_ms + DROPPED_REQUEST_MS &&
+           load->answers == d->asked_at.answers &&
+           load->commands == d->asked_at.commands;
+}
+
 static void
 follow_jam(struct dropped_disk *d, const struct sysfs_load *load,
            uint64_t now_ms)
 {
-    bool jammed = (load->full || load->refused) && load->answers == d->answers;
+    bool stands = load->commands > 0 && load->answers == d->answers;
+    bool jammed = stands && (d->jam_ms || load->full || load->refused ||
+                             holds_question_back(d, load, now_ms));
 
     d->answers = load->answers;
     if (!jammed) {
@@ -197,6 +213,14 @@ dropped_step(struct dropped_disk *d, const struct dropped_sample *s,
         has_waited(d, d->answered_ms, DROPPED_PASSTHROUGH_MS, now_ms))
         return DROPPED_CLOSE_FOR_PASSTHROUGH;
     return DROPPED_WAIT;
+}
+
+bool
+dropped_was_load(const struct dropped_disk *d, const struct sysfs_load *load,
+                 uint64_t now_ms)
+{
+    return d->jam_ms && now_ms >= d->jam_ms + LASTING_JAM_MS &&
+           d->cause == DROPPED_UNKNOWN && load->answers != d->answers;
 }
 
 bool

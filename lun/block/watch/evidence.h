@@ -74,7 +74,7 @@ struct dropped_sample {
     bool paused;   /* by this host, so its silence proves nothing */
     bool given_up; /* by multipath */
     bool last;     /* no other path is logged in and in use */
-    bool blind; /* no disk can be asked, and none has lately logged in again */
+    bool blind; /* no disk can be asked, nor has lately shown load or a login */
     bool old_requests;    /* of this process, on any disk */
     bool hangs_elsewhere; /* dropped_may_hang, for another disk */
 };
@@ -90,6 +90,7 @@ struct dropped_disk {
     uint64_t cause_ms;
     uint64_t first_ms; /* of the first cause above DROPPED_UNKNOWN */
     uint64_t asked_ms, answered_ms; /* 0: not yet */
+    struct sysfs_load asked_at;     /* the load before that question */
     enum quirk_aborts aborts;       /* as of that answer */
     uint64_t passthrough_ms;      /* when it last had one; 0: all have ended */
     bool has_request;             /* at each sample */
@@ -120,6 +121,11 @@ void dropped_answered(struct dropped_disk *d, enum quirk_aborts aborts,
 enum dropped_action dropped_step(struct dropped_disk *d,
                                  const struct dropped_sample *s,
                                  uint64_t now_ms);
+
+/* dropped_was_load - has a lasting jam just ended by itself?  Call it before
+ * dropped_step. */
+bool dropped_was_load(const struct dropped_disk *d,
+                      const struct sysfs_load *load, uint64_t now_ms);
 
 /* dropped_may_hang - does it have a request, and has not shown that it works? */
 bool dropped_may_hang(const struct dropped_disk *d);

@@ -163,13 +163,16 @@ follow_disks(struct reconnect *r)
         }
     for (size_t i = 0; i < now.n; i++) {
         struct watched *w = find(r, now.names[i]);
+        unsigned port = connection_port(now.names[i]);
 
+        if (w && w->state.port != port) /* perhaps for another LUN */
+            r->blind_ms = clock_ms() + DROPPED_UNLIKELY_MS;
         if (!w) {
             w = &r->disks[r->n++];
             *w = (struct watched){0};
             strcpy(w->name, now.names[i]);
         }
-        dropped_follow(&w->state, connection_port(w->name), clock_ms());
+        dropped_follow(&w->state, port, clock_ms());
     }
 }
 
@@ -450,7 +453,8 @@ step(struct reconnect *r, struct watched *w)
         .old_requests = cohort_has_older(&r->b->requests)};
     enum dropped_action action;
 
-    if (s.port != w->state.port)
+    if (s.port != w->state.port ||
+        dropped_was_load(&w->state, &s.load, clock_ms()))
         r->blind_ms = clock_ms() + DROPPED_UNLIKELY_MS;
     if (s.load.refused && w->state.jam_ms && !w->state.cause)
         dropped_suspect(&w->state, DROPPED_UNKNOWN, clock_ms());

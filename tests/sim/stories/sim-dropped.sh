@@ -37,6 +37,13 @@ check "an untested array's dropped commands end later, but start no chain" \
 check "the other LUNs of a session wait for its login" \
     holds 'reconnects == 1 && spared_failovers == 0 && spared_wait < 4' seeds=2 luns=3 aborts=silent \
     since_ms=25000 story='drop/0+45 stall:1%1@25+9'
+for limit in luns=5 window=16; do
+    check "a disk that is full below its depth is not left to Linux ($limit)" \
+        holds 'fences >= 1 && resets == 0' $limit hosts=2 aborts=silent think_ms=1000 slow_ms=200 \
+        story='burst:1%1+3 stall:1%1@2.5+9 calm@70+1'
+done
+check "20 s of overload cost a host at most one login, however many LUNs it has" \
+    holds 'reconnects <= 3' seeds=3 aborts=silent luns=5 story=overload+20
 
 slow_resets=(seeds=2 luns=3 preempt=refused abort_ms=6000 slow_ms=500 selector=round-robin story='heavy+9 cut:1@1+8')
 for proven in yes no; do

@@ -18,6 +18,7 @@ static struct scene {
     struct dropped_disk disk;
     struct dropped_sample sample;
     bool completes;
+    bool no_room; /* its questions stay in the host */
     enum quirk_aborts aborts;
     unsigned paused_ms; /* at the start */
     unsigned repeat_ms; /* between further causes; 0: there are none */
@@ -41,6 +42,7 @@ static uint64_t
 play(enum dropped_cause cause)
 {
     uint64_t answer_ms = NEVER;
+    unsigned in_flight = 0;
 
     dropped_suspect(&scene.disk, cause, START_MS);
     for (uint64_t ms = DROPPED_SAMPLE_MS; ms < NEVER; ms += DROPPED_SAMPLE_MS) {
@@ -48,6 +50,7 @@ play(enum dropped_cause cause)
         enum dropped_action action;
 
         s.load.spent_ms = s.load.answers = scene.completes ? ms : 0;
+        s.load.commands += scene.no_room ? 0 : in_flight;
         s.load.commands *= ms != scene.idle_ms;
         s.paused = ms <= scene.paused_ms;
         s.port += ms == scene.login_ms;
@@ -58,8 +61,11 @@ play(enum dropped_cause cause)
             return ms;
         if (action == DROPPED_ASK && ++scene.questions > scene.lost_questions)
             answer_ms = ms + scene.latency_ms;
-        if (ms == answer_ms)
+        in_flight += action == DROPPED_ASK;
+        if (ms == answer_ms) {
+            in_flight = 0;
             dropped_answered(&scene.disk, scene.aborts, START_MS + ms);
+        }
     }
     assert_int_equal(scene.disk.cause, DROPPED_NO_CAUSE);
     return NEVER;
@@ -223,6 +229,30 @@ test_jam_is_ended_as_soon_as_its_evidence_allows(void **state)
 }
 
 static void
+test_disk_that_holds_the_question_back_is_full(void **state)
+{
+    (void)state;
+    scene.no_room = true;
+    scene.lost_questions = 1; /* another disk answers the next one */
+    assert_in_range(play(DROPPED_ABORT), DROPPED_FULL_MS, 13000);
+}
+
+static void
+test_only_a_lasting_jam_that_ends_shows_load(void **state)
+{
+    struct sysfs_load *load = &scene.sample.load;
+
+    (void)state;
+    load->refused = true;
+    dropped_suspect(&scene.disk, DROPPED_UNKNOWN, START_MS);
+    dropped_step(&scene.disk, &scene.sample, START_MS);
+    assert_false(dropped_was_load(&scene.disk, load, START_MS + 1000));
+    load->answers++;
+    assert_false(dropped_was_load(&scene.disk, load, START_MS + 50));
+    assert_true(dropped_was_load(&scene.disk, load, START_MS + 1000));
+}
+
+static void
 test_full_queue_that_moves_is_no_jam(void **state)
 {
     (void)state;
@@ -279,6 +309,8 @@ main(void)
         TEST(test_slow_array_gets_more_time),
         TEST(test_unknown_array_is_closed_late),
         TEST(test_jam_is_ended_as_soon_as_its_evidence_allows),
+        TEST(test_disk_that_holds_the_question_back_is_full),
+        TEST(test_only_a_lasting_jam_that_ends_shows_load),
         TEST(test_full_queue_that_moves_is_no_jam),
         TEST(test_greeting_after_a_login_is_no_reset),
         TEST(test_request_stays_old_through_cuts_and_their_wrap),
