@@ -23,6 +23,7 @@
 
 struct result *result;
 uint64_t judge_ignores;
+static uint64_t blame_load; /* the hosts whose last status did */
 
 /* NULL unless coverage is measured. */
 __attribute__((weak)) void __gcov_dump(void);
@@ -180,26 +181,45 @@ no_host_has(const char *(*symptom_of)(struct host *), bool must)
     return true;
 }
 
-/* Routes and keys must recover under the full load.  The wiping then ends,
- * because it can keep requests waiting without any fault. */
-static bool
-has_recovered(bool must)
+void
+judge_advice(const char *line, size_t len)
 {
-    if (!no_host_has(unrest_of, must))
-        return false;
-    if (site.load == LOAD_ZEROES)
-        site.load = LOAD_SMALL;
-    if (!no_host_has(waiting_of, must))
-        return false;
+    static const char advice[] = "check the array's load";
+
+    if (memmem(line, len, advice, strlen(advice)))
+        blame_load |= current->host->bit;
+}
+
+/* While its VMs wipe, a host's status may blame the load instead. */
+static bool
+status_passes(bool must)
+{
     EACH_HOST(h) {
+        blame_load &= ~h->bit;
         if (site.misnumbered ||
-            detourctl(h, must ? "status --long" : "status") == 0)
+            detourctl(h, must ? "status --long" : "status") == 0 ||
+            (site.load == LOAD_ZEROES && (blame_load & h->bit)))
             continue;
         if (must)
             judge_fail(FALSE_STATUS, "status does not pass on %s", h->name);
         return false;
     }
     return true;
+}
+
+/* Routes, keys and status must recover under the full load.  The wiping then ends,
+ * because it can keep requests waiting without any fault. */
+static bool
+has_recovered(bool must)
+{
+    if (!no_host_has(unrest_of, must))
+        return false;
+    if (site.load == LOAD_ZEROES) {
+        if (!status_passes(must))
+            return false;
+        site.load = LOAD_SMALL;
+    }
+    return no_host_has(waiting_of, must) && status_passes(must);
 }
 
 static void *

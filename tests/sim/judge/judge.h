@@ -102,8 +102,10 @@ uint64_t judge_last(const struct host *h, unsigned lun, enum event_kind e);
 /* judge_count - how often this set of hosts has had the event. */
 unsigned judge_count(uint64_t among, unsigned lun, enum event_kind e);
 
-/* judge_output - detourctl prints a line. */
+/* judge_output - detourctl prints a line.
+ * judge_advice - the same, also for a quiet process. */
 void judge_output(const char *line, size_t len);
+void judge_advice(const char *line, size_t len);
 
 void judge_command(const struct command *c);
 void judge_key(struct host *h, unsigned lun, uint64_t key);
