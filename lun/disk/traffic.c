@@ -12,6 +12,10 @@
  * Assuming more would make an ordinary load look like a full queue. */
 #define ACTIVE_NAMESPACES_MAX 8
 
+/* A stalled port holds all its LUNs.  If each plugin then read the counters of
+ * every other LUN, a large host would spend several processors on that. */
+#define SUMMED_LUNS_MAX 8
+
 static struct traffic
 read_stat(const char *name, const char *attribute)
 {
@@ -74,6 +78,7 @@ traffic_of_nvme(const char *head, const struct nvme_path *p)
 struct sum {
     const char *name, *controller;
     uint32_t total;
+    unsigned luns;
 };
 
 static uint32_t
@@ -92,8 +97,9 @@ add_disk(const char *entry, void *opaque)
 {
     struct sum *s = opaque;
 
-    if (!strchr(entry, ':'))
+    if (!strchr(entry, ':') || s->luns == SUMMED_LUNS_MAX)
         return;
+    s->luns++;
     s->total += read_count(s->name, entry, "iodone_cnt");
     s->total -= read_count(s->name, entry, "ioerr_cnt");
     s->total -= read_count(s->name, entry, "iotmo_cnt");
@@ -113,9 +119,10 @@ add_namespace(const char *entry, void *opaque)
 {
     struct sum *s = opaque;
 
-    if (strncmp(entry, "nvme", 4) == 0)
-        s->total +=
-            (uint32_t)read_nvme_stat(s->name, s->controller, entry).sectors;
+    if (strncmp(entry, "nvme", 4) != 0 || s->luns == SUMMED_LUNS_MAX)
+        return;
+    s->luns++;
+    s->total += (uint32_t)read_nvme_stat(s->name, s->controller, entry).sectors;
 }
 
 uint32_t

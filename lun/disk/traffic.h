@@ -24,7 +24,7 @@ struct traffic traffic_of_disk(const char *disk);
 struct traffic traffic_of_nvme(const char *head, const struct nvme_path *p);
 
 /* traffic_of_port, traffic_of_controller - a number that rises, modulo 2^32, when
- * a command succeeds on any LUN behind the same port.  They read files for each LUN. */
+ * a command succeeds on one of the first few LUNs behind the same port. */
 uint32_t traffic_of_port(const char *disk);
 uint32_t traffic_of_controller(const char *head, const struct nvme_path *p);
 

@@ -18,8 +18,8 @@ struct block;
 struct path_read {
     char disk[SYSFS_NAME_MAX];
     uint64_t sent_ms;
-    bool
-        extra; /* it only looks for life, and is not compared with other paths */
+    /* It only looks for life, and is not compared with other paths. */
+    bool extra;
     struct job_call *call;
 };
 

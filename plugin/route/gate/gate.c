@@ -22,8 +22,8 @@
 void
 gate_init(struct gate *g)
 {
-    pthread_mutexattr_t
-        spins; /* sleeping costs more than the lock is held for */
+    /* Sleeping costs more than the lock is held for. */
+    pthread_mutexattr_t spins;
 
     memset(g, 0, sizeof *g);
     TAILQ_INIT(&g->requests);
