@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* An event loop's flushes, on a disk whose write cache detour has not noticed yet. */
-#include "tests/unit/lun/block/hang_fixture.h"
+#include "tests/unit/lun/block/io/hang_fixture.h"
 
 #include <stdatomic.h>
 
