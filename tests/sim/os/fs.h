@@ -41,7 +41,7 @@ struct open_file {
 /* The entries of a directory. */
 struct listing {
     size_t n;
-    char names[64][100];
+    char names[128][100];
 };
 
 void listing_add(struct listing *l, const char *format, ...) PRINTF(2);
