@@ -222,6 +222,11 @@ def cores_goals(goals: Goals, bench: Bench) -> None:
         for job in ("single", "one-vm"):
             add("one thread, of the last release", 1.0, job, "threads-1 elapsed",
                 "release elapsed")
+        ours, theirs = (bench.median("sync", server, "elapsed") -
+                        bench.median("unsynced", server, "elapsed")
+                        for server in ("threads-4", "release"))
+        goals.add("one LUN: a flush without a cache, of the last release", ours / theirs, 1.0,
+                  False, note=f"{ours:,.0f} and {theirs:,.0f} instructions")
 
 
 def tls_goals(goals, rows):

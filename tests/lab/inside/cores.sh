@@ -9,11 +9,11 @@ lab_enter "$@"
 # shellcheck source=tests/lab/inside/disk.sh
 . "$(dirname "$0")/disk.sh"
 MAP=/dev/mapper/flash LAB_DRIVER=ublk LAB_UBLK_THREADS=4
-LOCAL_JOBS=(read write large single one-vm sync)
+LOCAL_JOBS=(read write large single one-vm sync unsynced)
 # The arguments of tests/bench/busy-vms.c
 declare -A JOB=([read]="4 32 4 read 4000" [write]="4 32 4 write 4000" [large]="4 16 128 read 1000"
     [single]="1 1 4 read 500" [one-vm]="1 32 4 read 4000" [sync]="4 1 4 sync 1000"
-    [deadline]="4 32 4 read 4000" [redirected]="4 32 4 read 2000")
+    [deadline]="4 32 4 read 4000" [unsynced]="4 1 4 write 1000" [redirected]="4 32 4 read 2000")
 
 # measure SERVER JOB...
 measure() {
