@@ -9,6 +9,7 @@
 #include <sys/file.h>
 #include <sys/mount.h>
 
+#include "lun/arena.h"
 #include "lun/flushes.h"
 #include "tests/unit/lun/block/fake_pr.h"
 #include "tests/unit/lun/block/io/hang_fixture.h"
@@ -392,6 +393,70 @@ test_writes_over_the_cap_are_never_sent(void **state)
     assert_int_equal(carry_out(other, LUN_READ, 0, 4096, 0), 0);
     lun_queue_destroy(other);
     lun_tally_put(t);
+    assert_int_equal(lun_destroy(l, soon()), 0);
+}
+
+/* Other loops' small requests would starve it.  One that waits leaves no orphan. */
+static void
+test_large_request_at_the_cap_is_not_passed(void **state)
+{
+    struct lun *l = fixture_lun_on(device(true));
+    struct lun_queue *q = lun_queue_create(l), *other = lun_queue_create(l);
+    struct lun_io *io;
+
+    (void)state;
+    tell("hold\n");
+    for (unsigned i = 0; i < CAP - 1; i++)
+        lun_submit(q, request(q, LUN_READ, 0, 4096, 0));
+    lun_submit(q, request(q, LUN_READ, 0, MIB / 2, 0));
+    assert_int_equal(lun_reap(q, &io, 1, 0), 0);
+    assert_false(
+        lun_run(other, request(other, LUN_READ, 0, 4096, 0), clock_ms() + 50));
+    assert_int_equal(status_of(l).orphan_reads, 0);
+    tell("go\n");
+    for (unsigned i = 0; i < CAP; i++) {
+        assert_int_equal(lun_reap(q, &io, 1, soon()), 1);
+        lun_io_put(io);
+    }
+    lun_queue_destroy(other);
+    lun_queue_destroy(q);
+    assert_int_equal(lun_destroy(l, soon()), 0);
+}
+
+static struct lun_io *
+read_into(struct lun_queue *q, void *buffer, uint64_t offset)
+{
+    struct lun_io *io = request(q, LUN_READ, offset, 0, 0);
+
+    io->data = buffer;
+    io->count = io->room = 4096;
+    lun_submit(q, io);
+    return io;
+}
+
+static void
+test_abandoned_buffer_returns_to_its_arena(void **state)
+{
+    struct lun *l = fixture_lun_on(device(true));
+    struct lun_queue *q = lun_queue_create(l);
+    struct arena *a = arena_create(1, 4096);
+    void *buffer = arena_take(a, 0), *back = NULL;
+    struct lun_io *io;
+
+    (void)state;
+    lun_abandon(read_into(q, buffer, 1)); /* misaligned, so never sent */
+    assert_ptr_equal(arena_take(a, 0), buffer);
+
+    tell("hold\n");
+    io = read_into(q, buffer, 0);
+    eventually(tell("held\n") == 1);
+    lun_abandon(io);
+    assert_null(arena_take(a, 0));
+    tell("go\n");
+    eventually(back || (back = arena_take(a, 0)));
+    assert_true(arena_return(back));
+    arena_destroy(a);
+    lun_queue_destroy(q);
     assert_int_equal(lun_destroy(l, soon()), 0);
 }
 
@@ -876,6 +941,8 @@ main(void)
         test(test_successor_waits_for_its_predecessor_loop),
         multipath(test_many_reads_take_no_thread_each),
         multipath(test_writes_over_the_cap_are_never_sent),
+        multipath(test_large_request_at_the_cap_is_not_passed),
+        multipath(test_abandoned_buffer_returns_to_its_arena),
         multipath(test_error_of_the_device_reaches_the_owner),
         multipath(test_abandoned_write_keeps_its_data_loop),
         multipath(test_orphan_ends_while_its_owner_sleeps_loop),
