@@ -66,6 +66,28 @@ writes() {
     echo "h.pwrite(bytes([$1]) * 4096, $2 * 4096)"
 }
 
+# slow_burst MS COUNT - a's VM sends so many writes at once, from 8 MiB on, which take so
+# long on any host.  Fails unless they complete within twelve times that, and can be read back.
+slow_burst() {
+    local status
+    array rule name=burst op=write lba=16384-32767 hold=before "for=$1" >/dev/null
+    nbd_python '
+import nbd, os, sys, time
+h = nbd.NBD()
+h.connect_unix(sys.argv[1])
+blocks = {(8 << 20) + 8192 * n: os.urandom(4096) for n in range(int(sys.argv[3]))}
+cookies = [h.aio_pwrite(data, at) for at, data in blocks.items()]
+end = time.time() + 12 * int(sys.argv[2]) / 1000
+while h.aio_in_flight() and time.time() < end:
+    h.poll(100)
+assert not h.aio_in_flight(), f"{h.aio_in_flight()} writes are left"
+assert all(map(h.aio_command_completed, cookies))
+assert all(h.pread(4096, at) == data for at, data in blocks.items())' "$(socket a vm)" "$@"
+    status=$?
+    array forget burst >/dev/null
+    return $status
+}
+
 # array_is_proven HOST WORD - the host has a result of detourctl prove with that finding.
 array_is_proven() {
     printf 'DETOUR\ttest array\t1\tfit\t2026-12-30\t%s\n' "$2" >"$LAB_DIR/$1/state/arrays"

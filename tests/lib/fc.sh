@@ -47,7 +47,7 @@ fc_gateway_up() {
 kernel_plug() {
     local n dir=$LAB_DIR/kernel-$1
     if [[ $1 == gw ]]; then
-        echo FC=gateway >>"$dir/settings"
+        echo GATEWAY=yes >>"$dir/settings"
         sed 's/scan = auto/scan = manual/' "$LAB_TOP/tests/lab/machine/iscsid-default.conf" >"$dir/iscsid.conf"
         return
     fi

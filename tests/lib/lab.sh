@@ -95,6 +95,10 @@ lab_enter() {
     fi
     LAB_DIR=$(mktemp -d "${TMPDIR:-/tmp}/detour-lab.XXXXXX") || exit 1
     trap 'rm -rf "$LAB_DIR"' EXIT
+    # LAB_SLOW=N: time runs N times slower for the whole lab, also in the hosts' kernels.
+    if [[ $LAB_BACKEND == kernel && ${LAB_SLOW:-1} != 1 && ! ${SLOW_CLOCK-} ]]; then
+        export SLOW_CLOCK="$LAB_SLOW $EPOCHSECONDS" LD_PRELOAD=$BUILD/tests/tools/slowclock.so
+    fi
     ${LAB_OUTSIDE-} # a command that starts what must stay in the caller's network
     # We alone hold this open for writing: the lab sees it end when we do.
     mkfifo "$LAB_DIR/life"
@@ -266,7 +270,7 @@ host_number() {
     a) echo 1 ;;
     b) echo 2 ;;
     c) echo 3 ;;
-    gw) echo 98 ;; # the gateway of fc.sh
+    gw) echo 98 ;; # the gateway of fc.sh and nvme.sh
     plain) echo 99 ;;
     h[1-9]*) echo "${1#h}" ;; # many of them: LAB_HOSTS=(h1 h2 ...)
     *) return 1 ;;

@@ -241,6 +241,23 @@ clock_nanosleep(clockid_t clock, int flags, const struct timespec *ts,
     return real(clock, flags, &until, left);
 }
 
+/* User-Mode Linux has its timer interrupt from this. */
+int
+timer_settime(timer_t timer, int flags, const struct itimerspec *restrict to,
+              struct itimerspec *restrict old)
+{
+    REAL(int, timer_settime, timer_t, int, const struct itimerspec *,
+         struct itimerspec *);
+    struct itimerspec slow;
+
+    stretch(&to->it_interval, &slow.it_interval);
+    if (flags & TIMER_ABSTIME)
+        slow.it_value = moment(&to->it_value);
+    else
+        stretch(&to->it_value, &slow.it_value);
+    return real(timer, flags, &slow, old);
+}
+
 int
 nanosleep(const struct timespec *ts, struct timespec *left)
 {

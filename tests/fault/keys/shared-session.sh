@@ -6,7 +6,7 @@
 # Goal: a closes the connection only if the result of prove allows it.  The second LUN,
 # which has no fault, then waits for the login and does not fail over.
 
-LAB_BACKEND=kernel LAB_FAST_IO_FAIL=5
+LAB_BACKEND=kernel LAB_FAST_IO_FAIL=5 LAB_SLOW=${LAB_SLOW:-2}
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../../lib/lab.sh"
 LAB_HOSTS=(a b)
@@ -77,6 +77,7 @@ array_is_proven a drops-nothing
 expect_route a local 40000
 nap 2000 # a report of a reset just after a login is only a greeting
 drop_write 2
-nap 15000
+nap 25000 # an unknown array would have lost it by now
 is "an array that is known to answer aborts keeps its connection" "$(closings)" 1
+in_host san ss -K dst "$(address a san2)" &>/dev/null # this array has dropped the write after all
 lab_end
