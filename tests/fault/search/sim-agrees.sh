@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: long; needs: kernel-hosts idle
-# Twelve stories, each played by the simulator and by three hosts with real kernels.
+# Fourteen stories, each played by the simulator and by three hosts with real kernels.
 # STORIES="3 7" plays only those.
 #
 # Goal: the kernels do what the simulator does with one of its seeds.  They agree on
@@ -60,6 +60,25 @@ hang() {
     sleep "$1"
     { array forget hang && array release; } >/dev/null
 }
+
+burst() {
+    local began
+    began=$(now_ms)
+    check "the slow writes complete" slow_burst 2500 200
+    wait_ms=$(($(now_ms) - began))
+}
+
+# long_tail SECONDS - one read or write in 30 is slow.
+long_tail() {
+    local n op
+    for n in {1..60}; do
+        for op in read write; do
+            array rule "name=$op$n" "op=$op" "skip=$((29 * n))" count=1 hold=before for=2500 optional=yes
+        done
+    done
+    sleep "$1"
+    for n in {read,write}{1..60}; do array forget "$n"; done
+} >/dev/null
 
 start_beside_isolated_host() {
     each cut_network b '1 2'
@@ -143,12 +162,13 @@ calm_down() {
         lab_failed "the cluster does not recover"
 }
 
-# play WINDOW COMMAND... - sets outcome and wait_ms.
+# play WINDOW COMMAND... - sets outcome and wait_ms.  The command may set the wait of its own load.
 play() {
     local host before after log_from resets
     log_from=$(array log | awk 'END { print $1 + 1 }')
     read -ra before < <(counts)
     each load_mark "${LAB_HOSTS[*]}" "$1"
+    wait_ms=0
     "${@:2}"
     calm_down
     each load_mark "${LAB_HOSTS[*]}" "after-$1"
@@ -157,7 +177,7 @@ play() {
     diag "$resets resets"
     outcome="$((after[0] > before[0])) $((after[1] > before[1])) $(((resets > 0) + (resets >= CHAIN)))"
     wait_ms=$(for host in "${LAB_HOSTS[@]}"; do load_value "$host" "$1" stall_ms; done |
-        sort -n | tail -n 1)
+        sort -n - <(echo "$wait_ms") | tail -n 1)
 }
 
 # compare STORY COMMAND...
@@ -198,6 +218,8 @@ compare drop+15 drop 'a b c' '1 2' 15
 compare hang+6 hang 6
 compare 'isolate:2+12 start-vm:1@3' start_beside_isolated_host
 compare 'drop/0+10 lose/0@5+55 drop/1@20+8' sick_port
+compare burst:1 burst
+compare tail+30 long_tail 30
 each array_is_proven "${LAB_HOSTS[*]}" aborts-silent
 SITE+=(aborts=silent io_us=100000 ignore=stuck)
 compare 'stall:1+3 calm+200' drop_silently
