@@ -151,6 +151,7 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
         r->route.phase == ROUTE_LOCAL && m->verdict.state == VERDICT_GOOD;
     if (!moving) {
         tlsdir_mend(r->tls_dir); /* else a new connection says what is wrong */
+        want.barred = suspects_barred(&r->suspects);
         peers_tend(r->peers, &want, router_peers_to_keep(r));
     }
     peers_view(r->peers, &want, peers);

@@ -217,6 +217,17 @@ suspects_obstacle(const struct suspects *s, int to, unsigned local_orphans)
     return NULL;
 }
 
+uint64_t
+suspects_barred(const struct suspects *s)
+{
+    uint64_t peers = 0;
+
+    for (const struct suspect *who = s->list; who < s->list + s->n; who++)
+        if (forbids(s, who, who->peer, 0))
+            peers |= route_bit(who->peer);
+    return peers;
+}
+
 size_t
 suspects_to_fence(const struct suspects *s, int to,
                   const struct config_host **hosts)

@@ -128,6 +128,9 @@ uint64_t suspects_peers(const struct suspects *s);
 const struct suspect *suspects_obstacle(const struct suspects *s, int to,
                                         unsigned local_orphans);
 
+/* suspects_barred - bit i: peer i must be fenced by another host before it serves. */
+uint64_t suspects_barred(const struct suspects *s);
+
 /* suspects_is_unreachable - can who be neither fenced nor asked?  Then no route
  * opens until an administrator confirms that it is dead. */
 bool suspects_is_unreachable(const struct suspects *s,

@@ -565,6 +565,8 @@ peers_tend(struct peers *p, const struct peers_lun *want, uint64_t keep)
         for (size_t j = 0; j < LINKS_MAX; j++)
             if (peer->links[j])
                 link_set_calm(peer->links[j], want->calm);
+        if (want->barred >> i & 1)
+            continue;
         SCOPED_LOCK(&p->lock);
         /* During a fault, a peer whose probe hangs probably shares it. */
         ready += look_locked(p, peer, want, &info, problem, sizeof problem) &&

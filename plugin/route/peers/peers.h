@@ -36,6 +36,7 @@ struct peers_lun {
     bool readonly;       /* reading is enough */
     enum view_cache cache; /* lun_cache */
     bool calm;           /* all local paths work and are in use */
+    uint64_t barred;     /* bit i: peer i may not serve, and so is no standby */
     /* For proof.h, of this moment; peers_ask goes by what was found before. */
     const struct lun_keys *keys; /* on our LUN; NULL: not known */
     bool keys_soon;              /* they are read again within a second */

@@ -140,6 +140,18 @@ test_peers_who_must_be_kept_is_kept(void **state)
     assert_int_equal(t.links[3], 0);
 }
 
+static void
+test_peers_barred_one_is_no_standby(void **state)
+{
+    struct peers_lun barring = want;
+
+    (void)state;
+    barring.barred = 1u << 0;
+    peers_tend(peers, &barring, barring.barred);
+    assert_int_equal(t.links[1], 2);
+    assert_int_equal(t.links[3], 2);
+}
+
 /* ---- who may serve ------------------------------------------------------ */
 
 static void
@@ -395,6 +407,7 @@ main(void)
         TEST(test_peers_as_many_as_shall_stand_by),
         TEST(test_peers_the_next_stands_in_until_the_first_is_back),
         TEST(test_peers_who_must_be_kept_is_kept),
+        TEST(test_peers_barred_one_is_no_standby),
         TEST(test_peers_another_lun_is_not_ready),
         TEST(test_peers_read_only_is_enough_for_readers),
         TEST(test_peers_larger_blocks_than_ours_are_not_ready),
