@@ -302,6 +302,18 @@ pr_block_read_both(int fd, struct lun_keys *s, bool at_once)
     return 0;
 }
 
+/* Linux repeats an aborted ioctl, but no SG_IO: scsi_decide_disposition().  Another
+ * host's reset would then pass for this port's refusal of the key. */
+static int
+register_directly(int fd, struct pr_wire_command c)
+{
+    int err = -ECANCELED;
+
+    for (int i = 0; i < TRIES && err == -ECANCELED; i++)
+        err = reserve_out(fd, c);
+    return err == -ECANCELED ? -EAGAIN : err;
+}
+
 /* Linux always sets APTPL, which tgt and FreeBSD's ctld refuse as an invalid
  * field.  No other failure may drop that bit, because the last REGISTER of any
  * host decides it for all keys.  On NVMe the setting is left as it is. */
@@ -317,10 +329,10 @@ send_register(int fd, struct pr_registration *r)
     if (first != -EIO && first != -EOPNOTSUPP)
         return first;
     nsid = nvme_command_namespace(fd);
-    err = nsid ? nvme_command_register(fd, nsid, r) : reserve_out(fd, c);
+    err = nsid ? nvme_command_register(fd, nsid, r) : register_directly(fd, c);
     c.persists = false;
     if (!nsid && err == -EINVAL)
-        err = reserve_out(fd, c);
+        err = register_directly(fd, c);
     if (err == -EAGAIN || err == -EUSERS)
         return -EIO;
     return !err || err == -EBADE ? err : first;
@@ -419,5 +431,7 @@ pr_block_preempt(int fd, uint64_t own, uint64_t victim, bool abort)
         return err;
     /* Only the sense data tell a refusal from a port that is not ready. */
     err = target == TARGET_SCSI ? reserve_out(fd, again) : -EAGAIN;
+    if (err == -ECANCELED)
+        return -EAGAIN;
     return err == -EINVAL || err == -ENOTTY ? -EOPNOTSUPP : err;
 }

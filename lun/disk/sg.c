@@ -12,6 +12,7 @@
 /* Of <scsi/scsi.h>, which is missing the ones after 2004. */
 #define STATUS_CHECK_CONDITION      0x02
 #define STATUS_RESERVATION_CONFLICT 0x18
+#define STATUS_TASK_ABORTED         0x40
 #define SENSE_ILLEGAL_REQUEST       0x05
 #define SENSE_UNIT_ATTENTION        0x06
 
@@ -38,6 +39,9 @@ judge(const struct sg_io_hdr *h, unsigned *key)
     }
     if (h->host_status)
         return -ENOLINK;
+    if (h->status == STATUS_TASK_ABORTED &&
+        h->dxfer_direction == SG_DXFER_TO_DEV)
+        return -ECANCELED;
     return h->status ? -EIO : 0;
 }
 

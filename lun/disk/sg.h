@@ -25,6 +25,7 @@ int sg_read(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf,
  *
  * errors:  -EINVAL  an invalid field;  -EUSERS  no room for a registration
  *          -EOPNOTSUPP  any other final answer;  -EAGAIN  not now
+ *          -ECANCELED  a fence or reset has aborted it
  *          -ENOTTY, -EPERM, -EBADE, -ENOLINK  as sg_read
  */
 int sg_write(int fd, const uint8_t *cdb, uint8_t cdb_len, void *buf,

@@ -13,9 +13,12 @@
 #define IN_TRANSITION 0x02040A
 #define INVALID_FIELD 0x052600
 
+#define TASK_ABORTED 0x40
+
 static struct {
     struct lun_array names;
     unsigned not_ready; /* reservation commands that meet IN_TRANSITION */
+    unsigned aborted;   /* REGISTERs that a reset ends */
     bool no_aptpl, abort_fails;
     bool asks;  /* a fence may ask host a about its own */
     bool rival; /* its abort comes first, and fails */
@@ -90,6 +93,11 @@ reserve_out(unsigned nexus, struct sg_io_hdr *h)
     }
     if (list[20] && target.no_aptpl)
         return check_condition(h, INVALID_FIELD);
+    if (target.aborted > 0) {
+        target.aborted--;
+        h->status = TASK_ABORTED;
+        return 0;
+    }
     target.without_aptpl += !list[20];
     h->status = (uint8_t)fake_register_locked(nexus, &r);
     return 0;
@@ -286,6 +294,16 @@ test_hosts_register_without_aptpl_if_it_is_refused(void **state)
     assert_int_equal(fake.keys[2], status_of(b).key);
 }
 
+static void
+test_aborted_register_is_no_refusal(void **state)
+{
+    (void)state;
+    target.no_aptpl = true;
+    target.aborted = 3;
+    assert_int_equal(lun_register(a, soon()), 0);
+    assert_int_equal(target.aborted, 0);
+}
+
 static int
 change(enum lun_op op)
 {
@@ -424,6 +442,7 @@ main(void)
         test(test_rivals_fence_does_not_cover_a_later_key),
         test(test_hosts_register_without_aptpl_if_it_is_refused),
         test(test_tgt_gets_only_writes_that_a_fence_stops),
+        test(test_aborted_register_is_no_refusal),
         test(test_passing_error_does_not_turn_aptpl_off),
         test(test_failed_abort_is_no_fence_until_a_new_key_is_aborted),
         test(test_slow_abort_counts_on_nvme),
