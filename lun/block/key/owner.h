@@ -44,6 +44,7 @@ struct key_view {
     unsigned causes;    /* of the fence that is owed */
     uint64_t doubted;   /* the key that it is owed for; or 0 */
     uint64_t requested; /* the key when a peer's fence was last requested */
+    unsigned path_fences; /* as in key_machine */
     bool needs_lock;    /* key_machine_needs_lock */
     bool registering;   /* a REGISTER may be in flight */
 };

@@ -180,6 +180,7 @@ struct key_machine {
     struct ledger ledger;       /* likewise */
     size_t most_disks;          /* since the last registration */
     bool others_clear;          /* the last action waited for such a process */
+    unsigned path_fences;       /* counts those that have ended */
     struct key_debt debt;
     struct key_search search;
 

@@ -96,6 +96,7 @@ end_fence(struct key_machine *m, const struct key_step *s, int error)
 {
     struct key_retry *retry = &m->debt.path;
 
+    m->path_fences++;
     if (error && m->run.has_turn && !m->run.in_doubt)
         m->record.carriers.key = 0; /* no abort is unfinished */
     if (!error) {

@@ -40,6 +40,7 @@ struct reconnect {
     uint64_t blind_ms,
         retry_ms; /* no blind closing, and none at all, before then */
     uint64_t key; /* whose absence shows a fence; 0: none */
+    unsigned path_fences; /* of key_view, when it was last read */
     size_t n;
     struct watched disks[LUN_PATH_MAX];
 
@@ -338,6 +339,23 @@ take_answer(struct reconnect *r, struct watched *w)
         dropped_answered(&w->state, a.aborts, a.answered_ms);
 }
 
+/* A failed path can log in again just before its fence, which then drops its new
+ * commands. */
+static void
+follow_path_fences(struct reconnect *r)
+{
+    unsigned fences = key_owner_view(r->b->key).path_fences;
+
+    if (fences == r->path_fences)
+        return;
+    r->path_fences = fences;
+    suspect_all(r, DROPPED_UNKNOWN);
+    for (struct watched *w = r->disks; w < r->disks + r->n; w++)
+        if (block_has_given_up(r->b, w->name) ||
+            clock_ms() < w->state.login_ms + PAUSE_MS)
+            dropped_suspect(&w->state, DROPPED_ABORT, clock_ms());
+}
+
 static void
 take_news(struct reconnect *r)
 {
@@ -349,6 +367,7 @@ take_news(struct reconnect *r)
     }
     if (atomic_exchange(&r->b->reconnect->fenced, false))
         suspect_all(r, DROPPED_ABORT);
+    follow_path_fences(r);
     for (size_t i = 0; i < r->n; i++)
         take_answer(r, &r->disks[i]);
 }
@@ -466,6 +485,17 @@ step(struct reconnect *r, struct watched *w)
     return action;
 }
 
+/* A turn protects the other connections.  Its own may need closing again: if a fence
+ * drops multipathd's test after the login, the path stays away. */
+static bool
+may_close(const struct reconnect *r, const struct watched *w)
+{
+    if (!r->closed[0])
+        return true;
+    return !r->closing && strcmp(w->name, r->closed) == 0 &&
+           w->state.port != r->closed_port;
+}
+
 static void
 step_all(struct reconnect *r)
 {
@@ -475,11 +505,13 @@ step_all(struct reconnect *r)
     for (size_t i = 0; i < r->n; i++) {
         enum dropped_action action = step(r, &r->disks[i]);
 
-        if (action > most) {
+        if (action > most && may_close(r, &r->disks[i])) {
             most = action;
             first = &r->disks[i];
         }
     }
+    if (r->closed[0] && first && !is_any_recovering(r))
+        end_turn(r);
     if (r->closed[0])
         tend_turn(r);
     else if (first && clock_ms() >= r->retry_ms)
