@@ -450,8 +450,13 @@ tend_turn(struct reconnect *r)
     if (failed)
         r->retry_ms =
             clock_ms() + (err == -ESTALE ? SETTLE_MS : DROPPED_LIMIT_MS);
-    if (clock_ms() >= r->closed_ms + PAUSE_MS)
+    if (clock_ms() >= r->closed_ms + PAUSE_MS) {
         hostlock_close(&r->pause);
+        /* Another process may have fenced the path after its login. */
+        if (w && !back && w->state.cause <= DROPPED_UNKNOWN &&
+            sysfs_load(w->name).commands > 0)
+            dropped_suspect(&w->state, DROPPED_ABORT, clock_ms());
+    }
     if (failed || back || clock_ms() >= r->closed_ms + DROPPED_LIMIT_MS)
         end_turn(r);
 }
