@@ -8,7 +8,7 @@ unit      = $(BUILD)/tests/unit/$(basename $(notdir $(1)))
 UNIT      := $(foreach c,$(UNIT_SRC),$(call unit,$(c)))
 LOADED    := tests/tools/liar.c tests/tools/holdwrites.c tests/tools/fastclock.c \
              tests/tools/slowclock.c tests/tools/steppedclock.c tests/tools/latethreads.c \
-             tests/tools/deadlock.c
+             tests/tools/deadlock.c tests/tools/slowdisk.c
 TOOLS     := $(patsubst %.c,$(BUILD)/%,$(filter-out $(LOADED),\
              $(wildcard tests/tools/*.c))) $(patsubst %.c,$(BUILD)/%.so,$(LOADED))
 TOOLS     += $(BUILD)/tests/vhost/nbdkit-vhost-plugin.so
@@ -57,7 +57,7 @@ $(BUILD)/tests/tools/%.so: $(BUILD)/tests/tools/%.o
 	$(call step,LD) $(LINK) -shared -o $@ $<
 
 # Into programs that are not ours, or before a sanitizer of theirs: without one.
-$(BUILD)/tests/tools/holdwrites.so $(BUILD)/tests/tools/slowclock.so \
+$(BUILD)/tests/tools/holdwrites.so $(BUILD)/tests/tools/slowclock.so $(BUILD)/tests/tools/slowdisk.so \
 $(BUILD)/tests/tools/latethreads.so $(BUILD)/tests/tools/fastclock.so \
 $(BUILD)/tests/tools/steppedclock.so $(BUILD)/tests/tools/deadlock.so: \
 	  $(BUILD)/tests/tools/%.so: tests/tools/%.c

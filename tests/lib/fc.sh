@@ -11,7 +11,7 @@
 # the host's initiator name.  So the array keeps the reservations, and its rules work as
 # usual.  Only a LUN RESET and the abort of a single command end in the gateway.
 #
-# A cut path is a loss of light, which the host sees.
+# A cut path is a loss of light, which the host sees.  The hosts also get the array's MORE_LUNS.
 #
 # tcm_fc hangs for good if a login ends while it has a command (ft_recv_seq() leaks it).
 # So a link loses new commands a moment before it fails.  The array must not hold a command
@@ -26,7 +26,7 @@ fc_guest() {
 }
 
 fc_gateway_up() {
-    local h n lun KERNEL_CABLES=(san1 san2 admin)
+    local h n luns KERNEL_CABLES=(san1 san2 admin)
     array set tas on || return 1 # the gateway must get an answer to each command
     for h in "${LAB_HOSTS[@]}" $LAB_CONTROL; do
         for n in 1 2; do
@@ -36,10 +36,10 @@ fc_gateway_up() {
     done
     kernel_boot gw && kernel_wait gw || return 1
     for h in "${LAB_HOSTS[@]}" $LAB_CONTROL; do
-        lun=1
-        [[ $h != "$LAB_CONTROL" ]] || lun=2
+        luns=(1 "${MORE_LUNS[@]}")
+        [[ $h != "$LAB_CONTROL" ]] || luns=(2)
         for n in 1 2; do
-            fc_guest gw serve "$h" $n "$(kernel_mac "$h" $((n - 1)))" $lun || return 1
+            fc_guest gw serve "$h" $n "$(kernel_mac "$h" $((n - 1)))" "${luns[@]}" || return 1
         done
     done >>"$LAB_DIR/log/gateway" 2>&1
 }

@@ -10,6 +10,38 @@
 KERNEL_POLLING='' LAB_FAST_IO_FAIL=5 LAB_LUN_CONFIG=$'switch_limit = 0\nfailback_max = 10s'
 PATIENCE_MS=150000 LAB_START_MS=60000
 USED_MIB=32 # nothing is written beyond
+NTH=''      # the number of the LUN that the functions here use; empty for the first
+
+# on_nth NUMBER COMMAND... - for that LUN.  It is called diskNUMBER, and its plugin vmNUMBER.
+on_nth() {
+    local NTH=${1#1} LAB_LUN=disk${1#1}
+    "${@:2}"
+}
+
+# each_lun FUNCTION [HOST ARGUMENT...] - fails if one call does.  The plain host has one LUN.
+each_lun() {
+    local nth failed=0
+    for ((nth = 1; nth <= 1 + ${#MORE_LUNS[@]}; nth++)); do
+        on_nth $nth "$@" || failed=1
+        [[ ${2-} != plain ]] || break
+    done
+    return $failed
+}
+
+lun_device() {
+    local maps=(/dev/mapper/mpath{a..z})
+    if [[ $TRANSPORT == nvme ]]; then echo "$KERNEL_DEVICE$NTH"; else echo "${maps[${NTH:-1} - 1]}"; fi
+}
+
+# lun_identity - a script may define it, to add a line to the LUN's section.
+lun_identity() { :; }
+
+# lun_section - of detour.conf.  host_config begins the first one.
+lun_section() {
+    [[ ! $NTH ]] || printf '%s\n' '' "[lun $LAB_LUN]" "device = $(lun_device)" 'fence = pr'
+    lun_identity
+    echo "$LAB_LUN_CONFIG"
+}
 
 outside_up() {
     local address
@@ -35,9 +67,9 @@ san_up() {
 
 # The plain host has the same timers.  It only queues I/O when it has no path.
 kernel_adjust() {
-    local target=${TARGETS[0]} lun=$LUN retry=fail nvme=,fast_io_fail_tmo=$LAB_FAST_IO_FAIL
+    local target=${TARGETS[0]} lun=$LUN more=${MORE_LUNS[*]} retry=fail nvme=,fast_io_fail_tmo=$LAB_FAST_IO_FAIL
     if [[ $1 == plain ]]; then
-        lun=${PLAIN_LUN:-$LUN} retry=queue nvme=
+        lun=${PLAIN_LUN:-$LUN} more='' retry=queue nvme=
         [[ $lun != */* ]] || target=${lun%/*} lun=${lun#*/}
         cp "$LAB_DIR/kernel-a/iscsid.conf" "$2"
     fi
@@ -45,7 +77,7 @@ kernel_adjust() {
         'path_grouping_policy group_by_prio' 'failback immediate' 'path_checker tur' '}' \
         >>"$2/multipath.conf"
     printf '%s=%q\n' TARGET "$target" SECOND_TARGET "${TARGETS[1]}" LUN "$lun" \
-        NVME_OPTIONS "$nvme" >>"$2/settings"
+        MORE_LUNS "$more" NVME_OPTIONS "$nvme" >>"$2/settings"
 }
 
 keep_logs() {
@@ -59,12 +91,13 @@ admin() {
 
 # require_empty HOST - at both ends of its LUN, where labels are.
 require_empty() {
-    local size at used=$((USED_MIB << 20))
-    size=$(in_host "$1" blockdev --getsize64 "$KERNEL_DEVICE")
-    ((size >= used)) || refuse "the LUN of host $1 is smaller than $USED_MIB MiB"
+    local size at used=$((USED_MIB << 20)) name="the LUN of host $1"
+    [[ ! $NTH ]] || name="LUN ${MORE_LUNS[NTH - 2]}"
+    size=$(in_host "$1" blockdev --getsize64 "$(lun_device)")
+    ((size >= used)) || refuse "$name is smaller than $USED_MIB MiB"
     for at in 0 $((size - used)); do
-        in_host "$1" cmp -n $used -i "$at:0" "$KERNEL_DEVICE" /dev/zero >&2 ||
-            refuse "the LUN of host $1 holds data or cannot be read; nothing was written"
+        in_host "$1" cmp -n $used -i "$at:0" "$(lun_device)" /dev/zero >&2 ||
+            refuse "$name holds data or cannot be read; nothing was written"
     done
 }
 
@@ -87,38 +120,53 @@ prove_array() {
 
 # uri HOST - loads reach the block device through QEMU's block layer, as VMs do.
 uri() {
-    echo "nbd://$(address "$1" admin)"
+    echo "nbd://$(address "$1" admin):$((10900 + NTH))"
 }
 
 # vm_up HOST DEVICE
 vm_up() {
     eventually in_host "$1" test -b "$2" || lab_failed "$1 has no $2"
-    lab_start "vm-$1" "$1" qemu-nbd -f raw -t -e 0 --cache=none --aio=native --discard=unmap \
-        -b "$(address "$1" admin)" "$2"
+    lab_start "vm$NTH-$1" "$1" qemu-nbd -f raw -t -e 0 --cache=none --aio=native --discard=unmap \
+        -b "$(address "$1" admin)" -p $((10900 + NTH)) "$2"
     eventually nbdinfo --size "$(uri "$1")" || lab_failed "the VM of $1 does not start"
+}
+
+lun_up() {
+    start_plugin "$1" "vm$NTH"
+    lab_start "device$NTH-$1" "$1" "$BUILD/detour-device" --config "$LAB_DIR/$1/detour.conf" \
+        --driver "$DRIVER" --socket "$(socket "$1" "vm$NTH")" "$LAB_LUN"
+    vm_up "$1" "/dev/detour/$LAB_LUN"
+}
+
+lun_down() {
+    stop "vm$NTH-$1"
+    stop "device$NTH-$1"
+    stop_plugin "$1" "vm$NTH"
 }
 
 host_up() {
     start_proxy "$1"
-    start_plugin "$1"
-    lab_start "device-$1" "$1" "$BUILD/detour-device" --config "$LAB_DIR/$1/detour.conf" \
-        --driver "$DRIVER" --socket "$(socket "$1")" "$LAB_LUN"
-    vm_up "$1" "/dev/detour/$LAB_LUN"
+    each_lun lun_up "$1"
 }
 
 # has_both_paths HOST - a condition: its kernel has.
 has_both_paths() {
     if [[ $TRANSPORT == nvme ]]; then
-        [[ $(in_host "$1" cat /sys/class/nvme/nvme{0,1}/state) == live?live ]]
+        [[ $(in_host "$1" sh -c "cat /sys/block/\$(basename \$(readlink $(lun_device)))/device/*/state") == live?live ]]
     else
-        [[ $(in_host "$1" dmsetup status mpatha) =~ (:[0-9]+\ A\ .*){2} ]]
+        [[ $(in_host "$1" dmsetup status "$(lun_device)") =~ (:[0-9]+\ A\ .*){2} ]]
     fi
+}
+
+# is_local HOST - a condition: it also has all its peers.
+is_local() {
+    [[ $(status "plugin-$1-vm$NTH" route.phase 'peers.*.state') == $'local\nready ready' ]]
 }
 
 # recovered HOST - a condition: nothing is left of a fault.
 recovered() {
-    [[ $1 == plain ]] || { route_is "$1" local && peers_serve "$1"; } || return 1
-    has_both_paths "$1" || { nap 1000 && return 1; } # asking is expensive
+    [[ $1 == plain ]] || each_lun is_local "$1" || return 1
+    each_lun has_both_paths "$1" || { nap 1000 && return 1; } # asking is expensive
 }
 
 # sectors DEVICE - its logical and physical sector size.
@@ -132,7 +180,7 @@ cluster_up() {
     for h in "${LAB_HOSTS[@]}"; do
         eventually recovered "$h" || lab_failed "$h does not become ready"
     done
-    eventually none_pending || lab_failed "the LUN is not reserved"
+    eventually each_lun none_pending || lab_failed "a LUN is not reserved"
     is "the block device has the LUN's sectors ($SECTORS)" "$(sectors "/dev/detour/$LAB_LUN")" "$SECTORS"
     admin a check >"$LAB_DIR/log/check" 2>&1
 }
@@ -141,15 +189,17 @@ cluster_up() {
 cluster_down() {
     local h
     for h in a ${PLAIN_LUN:+plain}; do
-        check "the LUN of $h is emptied" vm_io "$h" "write -z 0 ${USED_MIB}M"
+        check "the LUNs of $h are emptied" each_lun vm_io "$h" "write -z 0 ${USED_MIB}M"
     done
     for h in "${LAB_HOSTS[@]}"; do
-        stop "vm-$h"
-        stop "device-$h"
-        stop_plugin "$h"
+        each_lun lun_down "$h"
         stop_proxy "$h"
     done
-    check "the reservation is released" admin a release "$LAB_LUN" "${LAB_HOSTS[@]:1}"
+    each_lun release_lun
+}
+
+release_lun() {
+    check "the reservation of $LAB_LUN is released" admin a release "$LAB_LUN" "${LAB_HOSTS[@]:1}"
 }
 
 # vm_io HOST COMMAND... - those of qemu-io.

@@ -79,6 +79,10 @@ after_reboot() {
 
 # ---- faults ------------------------------------------------------------------
 
+slow_array() {
+    array rule name=slow op=write hold=before for=2000 && nap 30000 && array forget slow
+}
+
 # cut_under_write N... - these links of a fail briefly, while the array holds its write.
 cut_under_write() {
     local writer
@@ -125,7 +129,7 @@ before_sick_port() {
         check "multipathd of $h fails the path" eventually has_failed_path "$h"
     done
     nap 8000
-    is "both disks of a are still running" "$(fc_guest a disks | grep -c running)" 2
+    is "all disks of a are still running" "$(fc_guest a disks | grep -c running)" $((2 + 2 * ${#MORE_LUNS[@]}))
 }
 
 # The keys survive the shared outage.  So a is then fenced, and needs a new one to fail back.

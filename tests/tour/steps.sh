@@ -2,23 +2,27 @@
 # The tour's faults, and its table.  A fault of one host hits a and the plain host.
 # shellcheck shell=bash
 #
-# A step fails on an I/O error, on wrong data, or if a host does not recover.  Pauses are
-# only reported.
+# A step fails on an I/O error, on wrong data, or if a host does not recover.  Pauses,
+# failovers and closed connections are only reported.
 
 OUTAGE_S=18
-STEPS=(quiet one_path one_port all_paths trims plugin_restart dead_host reboot)
+STEPS=(quiet one_path one_port all_paths overload overload_loss trims plugin_restart dead_host reboot)
 DETOUR_STEPS=(trims plugin_restart dead_host reboot) # the plain host takes no part
 declare -A TITLE=(
     [quiet]="none"
     [one_path]="one path of one host is silent for $OUTAGE_S s"
     [one_port]="one array port is silent for $OUTAGE_S s"
     [all_paths]="all paths of one host are silent for $OUTAGE_S s"
+    [overload]="each host overloads one LUN"
+    [overload_loss]="one host loses all paths for $OUTAGE_S s of an overload"
     [trims]="trims and zeroes, also during a manual redirect"
     [plugin_restart]="the plugin restarts"
     [dead_host]="a host dies, is fenced, and boots"
     [reboot]="a host crashes and boots"
 )
-declare -A PAUSE_MS # by "TITLE HOST"
+declare -A READER=([a]=b [b]=c [c]=a)
+declare -A PAUSE_MS # by "TITLE VM"; a VM is called HOST, or HOST-NTH
+declare -A REACTIONS # by TITLE: its last cells in the table
 LOADED=()           # the hosts that take the steps
 VICTIMS=()          # those of them that a fault of one host hits
 
@@ -51,6 +55,51 @@ step_all_paths() {
     for h in "${VICTIMS[@]}"; do heal_paths "$h"; done
 }
 
+slow_array() {
+    outside "$SLOW_ARRAY"
+}
+
+load_region() {
+    local -A mib=([a]=8 [b]=16 [c]=24 [plain]=8)
+    echo --offset "${mib[$1]}m" --size 8m --seed "$(host_number "$1")" --state "$LAB_DIR/load-$1.state"
+}
+
+# overload COMMAND... - meanwhile, one more VM on each host keeps 128 requests in flight.
+# qemu-nbd takes 16 from each connection.
+overload() {
+    local h slow
+    slow_array >>"$LAB_DIR/log/slow-array" 2>&1 &
+    slow=$!
+    rm -f "$LAB_DIR"/load-*.state
+    for h in "${LOADED[@]}"; do load_start "$h" --connections 8 --depth 128 --writes 90; done
+    "$@"
+    wait $slow
+    is "the command that slows the array succeeds" $? 0
+    for h in "${LOADED[@]}"; do echo end >&"${LAB_LOAD[$h]}"; done
+    for h in "${LOADED[@]}"; do
+        load_ended "load-$h" "$PATIENCE_MS" || [[ $h == plain ]]
+        is "the heavy load of $h ends without an error or wrong data" $? 0
+        diag "$(load_value "$h" total ops) requests; the slowest took $(load_value "$h" total slowest_ms) ms"
+        [[ $h == plain ]] || check "${READER[$h]} reads what it wrote" load_check "$h" "${READER[$h]}"
+    done
+}
+
+lose_paths_soon() {
+    local h
+    nap 8000
+    for h in "${VICTIMS[@]}"; do black_hole "$h"; done
+    nap ${OUTAGE_S}000
+    for h in "${VICTIMS[@]}"; do heal_paths "$h"; done
+}
+
+step_overload() {
+    overload true
+}
+
+step_overload_loss() {
+    overload lose_paths_soon
+}
+
 # trim_and_zero PATTERN - on a; b must see the zeroes, and the data around them.
 trim_and_zero() {
     vm_io a "write -P $1 16M 7M" 'write -z -u 17M 1M' 'write -z 19M 1M' 'discard 21M 1M' \
@@ -71,21 +120,25 @@ step_plugin_restart() {
     start_plugin a
 }
 
-# crash - host a loses power under load.  Its load keeps the history of what was
-# acknowledged, and sees its connection end.
+# crash - host a loses power under load.  Its loads keep the history of what was
+# acknowledged, and see their connections end.
 crash() {
-    local load=${LAB_PID[blockcheck-a]}
-    unset 'LAB_PID[blockcheck-a]'
+    local name
+    CRASHED_LOADS=()
+    for name in "${!LAB_PID[@]}"; do
+        [[ $name == blockcheck-a* ]] || continue
+        CRASHED_LOADS+=("${LAB_PID[$name]}")
+        unset "LAB_PID[$name]"
+    done
     power_off a
-    CRASHED_LOAD=$load
-    kill -TERM "$load"
-    ss --kill dst "$(address a admin)" >/dev/null 2>&1 # or it waits for a timeout
+    kill -TERM "${CRASHED_LOADS[@]}"
+    ss --kill dst "$(address a admin)" >/dev/null 2>&1 # or they wait for a timeout
 }
 
 boot() {
     power_on a || lab_failed "a does not boot"
     host_up a
-    wait "$CRASHED_LOAD"
+    wait "${CRASHED_LOADS[@]}"
 }
 
 step_dead_host() {
@@ -106,40 +159,52 @@ blockcheck_range() {
     echo --range "${mib[$1]}m+256k"
 }
 
-# judge_load TITLE HOST - stops its load and notes the pause.  Another host reads the result.
-judge_load() {
-    local log=$LAB_DIR/log/blockcheck-$2
-    local -A reader=([a]=b [b]=c [c]=a)
-    if [[ ! ${LAB_PID[blockcheck-$2]-} ]]; then
-        : # the host has crashed
-    elif blockcheck_stop "$2"; then
-        PAUSE_MS[$1 $2]=$(sed -n '$s/.*longest stall \([0-9]*\) ms/\1/p' "$log")
-        pass "$2: $(tail -n 1 "$log")"
-    else
-        PAUSE_MS[$1 $2]=failed
-        [[ $2 == plain ]] || fail "$2 sees no error and no wrong data"
-        diag "$2: $(tail -n 60 "$log")"
-    fi
-    [[ $2 == plain ]] || check "${reader[$2]} reads what $2 wrote" timeout 120 \
-        "$BUILD/tests/tools/blockcheck" --verify-only --judge "$LAB_DIR/blockcheck-$2.history" \
-        "$(uri "${reader[$2]}")"
+start_load() {
+    local vm=$1${NTH:+-$NTH}
+    rm -f "$LAB_DIR/log/blockcheck-$vm" "$LAB_DIR/blockcheck-$vm.history"
+    blockcheck_start "$vm" --unit "${SECTORS%/*}" --rate "$RATE" --threads 1 --depth 16 --apart
 }
+
+# judge_load HOST TITLE - stops its load and notes the pause.  Another host reads the result.
+judge_load() {
+    local vm=$1${NTH:+-$NTH}
+    local log=$LAB_DIR/log/blockcheck-$vm
+    if [[ ! ${LAB_PID[blockcheck-$vm]-} ]]; then
+        : # the host has crashed
+    elif blockcheck_stop "$vm"; then
+        PAUSE_MS[$2 $vm]=$(sed -n '$s/.*longest stall \([0-9]*\) ms/\1/p' "$log")
+        pass "$vm: $(tail -n 1 "$log")"
+    else
+        PAUSE_MS[$2 $vm]=failed
+        [[ $1 == plain ]] || fail "$vm sees no error and no wrong data"
+        diag "$vm: $(tail -n 60 "$log")"
+    fi
+    [[ $1 == plain ]] || check "${READER[$1]} reads what $vm wrote" timeout 120 \
+        "$BUILD/tests/tools/blockcheck" --verify-only --judge "$LAB_DIR/blockcheck-$vm.history" \
+        "$(uri "${READER[$1]}")"
+}
+
+# count_logged TEXT - by all plugins and proxies.
+count_logged() {
+    cat "$LAB_DIR"/log/{plugin,proxy}-* 2>/dev/null | grep -cF -- "$1"
+}
+
+failovers() { count_logged '-> redirected'; }
+closings() { count_logged 'closed its iSCSI connection'; }
 
 # under_load TITLE COMMAND...
 under_load() {
-    local h
+    local h before=("$(failovers)" "$(closings)")
     diag "$(date +%T) event: $1"
-    for h in "${LOADED[@]}"; do
-        rm -f "$LAB_DIR/log/blockcheck-$h" "$LAB_DIR/blockcheck-$h.history"
-        blockcheck_start "$h" --unit "${SECTORS%/*}" --rate "$RATE" --threads 1 --depth 4 --apart
-    done
+    for h in "${LOADED[@]}"; do each_lun start_load "$h"; done
     nap 1500
     "${@:2}"
     for h in "${LOADED[@]}"; do
         check "$h recovers" eventually recovered "$h"
     done
     nap 3000
-    for h in "${LOADED[@]}"; do judge_load "$1" "$h"; done
+    for h in "${LOADED[@]}"; do each_lun judge_load "$h" "$1"; done
+    REACTIONS[$1]="$(($(failovers) - before[0])) | $(($(closings) - before[1]))"
 }
 
 # take_steps HOST... - before_STEP and after_STEP run without load, if they exist.
@@ -162,7 +227,7 @@ take_steps() {
     done
 }
 
-# cell TITLE HOST... - the longest of their pauses.
+# cell TITLE VM... - the longest of their pauses.
 cell() {
     local h
     for h in "${@:2}"; do echo "${PAUSE_MS[$1 $h]-}"; done | awk '
@@ -174,11 +239,13 @@ cell() {
 print_table() {
     local step title titles=()
     for step in "${STEPS[@]}"; do titles+=("${TITLE[$step]}"); done
-    printf '\n%s\n' "Longest pause of a VM. Sectors: $SECTORS bytes. Driver: $DRIVER."
+    printf '\n%s\n' "Longest pause of a VM. LUNs: $((1 + ${#MORE_LUNS[@]})). Sectors: $SECTORS bytes. Driver: $DRIVER."
     grep -v '^#' "$LAB_DIR/a/state/arrays"
-    printf '%s\n' '' '| event | plain multipath | detour | the other detour hosts |' '|---|---|---|---|'
+    printf '%s\n' '' '| event | plain multipath | detour | the other detour hosts | failovers | closed connections |' \
+        '|---|---|---|---|---|---|'
     for title in "${titles[@]}" "${EVENTS[@]%%=*}"; do
-        echo "| $title | $(cell "$title" plain)| $(cell "$title" a)| $(cell "$title" b c)|"
+        echo "| $title | $(cell "$title" plain)| $(cell "$title" a{,-{2..8}})| $(cell "$title" {b,c}{,-{2..8}})|" \
+            "${REACTIONS[$title]} |"
     done
     [[ ! ${GONE_S-} ]] || printf '\n%s\n' "The dead host's VMs could be restarted after $GONE_S s."
 }

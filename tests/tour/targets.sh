@@ -3,11 +3,11 @@
 # shellcheck shell=bash
 #
 # Set TARGET to lio, tgt or nvmet, and call target_up.  The target then runs in the
-# script's own namespaces, with LUNs 1 and 2 on two addresses.  The tour's events read
+# script's own namespaces, with LUNs 1 to 4 on two addresses.  The tour's events read
 # this file again, so all state is in the environment or in TARGET_DIR.
 
 # shellcheck disable=SC2034 # for the lab
-LAB_BACKEND=kernel KERNEL_ARRAYS=1
+LAB_BACKEND=kernel KERNEL_ARRAYS=1 LAB_SLOW=${LAB_SLOW:-2}
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../lib/lab.sh"
 TARGET_LIB=$LAB_TOP/tests/tour/targets.sh
@@ -17,7 +17,8 @@ PATIENCE_MS=120000
 
 # target_start COMMAND... - in a process group that target_off can find.
 target_start() {
-    setsid "$@" >>"$TARGET_DIR/log/target" 2>&1 </dev/null &
+    LD_PRELOAD="${LD_PRELOAD-} $BUILD/tests/tools/slowdisk.so" SLOW_DISK=$TARGET_DIR/delay \
+        setsid "$@" >>"$TARGET_DIR/log/target" 2>&1 </dev/null &
     echo $! >"$TARGET_DIR/pid"
     disown
 }
@@ -32,13 +33,15 @@ in_guest() {
 }
 
 guest_on() {
+    local n disks=()
+    for n in {1..4}; do disks+=("ubd$n=$TARGET_DIR/lun$n"); done
     ip link show guest >/dev/null 2>&1 ||
         printf '%s\n' "tuntap add guest mode tap" "link set guest up" \
             "addr add 10.78.0.254/24 dev guest" | ip -batch - || return 1
     TMPDIR=/dev/shm target_start taskset --cpu-list "$(kernel_processor)" \
         "$KERNEL_LINUX/usr/bin/linux.uml" mem=512M root=none rootfstype=hostfs rootflags=/ rw \
         vec0:transport=tap,ifname=guest,depth=128,gro=1,mac=02:00:00:00:00:fe \
-        "ubd1=$TARGET_DIR/lun1" "ubd2=$TARGET_DIR/lun2" seccomp=auto con=null con0=null,fd:1 \
+        "${disks[@]}" seccomp=auto con=null con0=null,fd:1 \
         console=tty0 "uml_dir=$TARGET_DIR" "DIR=$TARGET_DIR" "AGENT=$AGENT" "init=$TARGET_GUEST" -- boot
     eventually in_guest true
 }
@@ -59,7 +62,7 @@ tgt_on() {
     TGT_IPC_SOCKET=$LAB_RUN/tgtd.sock target_start tgtd -f -C 1 \
         --iscsi portal=10.78.0.1:3260,portal=10.78.0.2:3260
     eventually tgt --op new --mode target --tid 1 -T $TARGET_IQN || return 1
-    for n in 1 2; do
+    for n in 1 2 3 4; do
         tgt --op new --mode logicalunit --tid 1 --lun $n -b "$TARGET_DIR/lun$n" &&
             tgt --op update --mode logicalunit --tid 1 --lun $n \
                 --params thin_provisioning=1,lbppbe=3 || return 1
@@ -71,7 +74,7 @@ tgt_on() {
 target_up() {
     lab_enter "$@"
     export TARGET SECTOR TARGET_DIR=$LAB_DIR
-    truncate -s 64M "$TARGET_DIR"/lun{1,2}
+    truncate -s 64M "$TARGET_DIR"/lun{1..4}
     { ip link set lo up && "${TARGET}_on"; } || lab_failed "$TARGET does not start"
     PATHS=(iscsi://10.78.0.{1,2}/"$TARGET_IQN"/1)
     [[ $TARGET != nvmet ]] || PATHS=(nvme://10.78.0.{1,2}/"$TARGET_NQN"1/1)
@@ -79,7 +82,8 @@ target_up() {
 
 # tour OPTION... - on this target, with the events that were added.
 tour() {
-    TMPDIR=$TARGET_DIR "$LAB_TOP/tests/tour/tour" "${TARGET_EVENTS[@]}" "$@" "${PATHS[@]}"
+    TMPDIR=$TARGET_DIR "$LAB_TOP/tests/tour/tour" --slow-array ". ${TARGET_LIB@Q} && slow_disks" \
+        "${TARGET_EVENTS[@]}" "$@" "${PATHS[@]}"
 }
 
 # ---- events ----------------------------------------------------------------
@@ -110,6 +114,14 @@ transition() {
 takeover() {
     port_states optimized standby && nap 8000 &&
         port_states standby optimized && nap 12000 && port_states optimized optimized
+}
+
+# slow_disks - to about 100 writes a second.  tgt has 16 threads for each LUN.  A guest has
+# one for all disks, and writes each page by itself.
+slow_disks() {
+    local ms=1
+    [[ $TARGET != tgt ]] || ms=200
+    truncate -s $ms "$TARGET_DIR/delay" && nap 30000 && rm "$TARGET_DIR/delay"
 }
 
 power_loss() {

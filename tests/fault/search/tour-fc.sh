@@ -6,8 +6,8 @@
 # Arguments choose steps, and LOGS=DIRECTORY keeps the logs.
 # shellcheck disable=SC2034 # for the libraries
 set -u
-LAB_BACKEND=kernel LAB_CONTROL=plain KERNEL_ARRAYS=1 LAB_SOCKET=both LAB_LUN_SIZE=64M
-TRANSPORT=fc PLAIN_LUN=2 RATE=30 DRIVER=ublk PROOFS=1 EVENTS=()
+LAB_BACKEND=kernel LAB_CONTROL=plain KERNEL_ARRAYS=1 LAB_SOCKET=both LAB_LUN_SIZE=64M LAB_SLOW=${LAB_SLOW:-2}
+TRANSPORT=fc ARRAY_VOLUMES=4 PLAIN_LUN=2 MORE_LUNS=(3 4) RATE=30 DRIVER=ublk PROOFS=1 EVENTS=()
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../../lib/lab.sh"
 # shellcheck source=tests/tour/cluster.sh
@@ -19,9 +19,27 @@ TRANSPORT=fc PLAIN_LUN=2 RATE=30 DRIVER=ublk PROOFS=1 EVENTS=()
 # shellcheck source=tests/tour/fc-steps.sh
 . "$LAB_TOP/tests/tour/fc-steps.sh"
 
+naa() {
+    local volumes=(1 "${MORE_LUNS[@]}")
+    printf '6de70c%026x' "${volumes[${NTH:-1} - 1]}"
+}
+
+lun_identity() {
+    echo "wwid = naa.$(naa)"
+}
+
+# Linux finds the LUNs in any order.
+map_alias() {
+    printf '%s\n' 'multipath {' "wwid 3$(naa)" "alias $(basename "$(lun_device)")" '}'
+}
+
 # /etc/multipath outlasts a boot.  At first the array's entry queues, as many vendors ask, so
 # multipathd makes dev_loss_tmo infinite.  Version 0.9.4 does that only if a value is set.
 kernel_adjust() {
+    if [[ $1 == [abc] ]]; then
+        echo "MORE_LUNS='${MORE_LUNS[*]}'" >>"$2/settings"
+        printf '%s\n' 'multipaths {' "$(each_lun map_alias)" '}' >>"$2/multipath.conf"
+    fi
     sed -i '/no_path_retry/d; /fast_io_fail_tmo/d' "$2/multipath.conf"
     [[ -d $2/multipath ]] ||
         vendor_settings "$1" 'no_path_retry queue' 'fast_io_fail_tmo 5' 'dev_loss_tmo 30'
@@ -34,13 +52,10 @@ done
 lab_enter "$@"
 trap 'keep_logs; rm -rf "$LAB_DIR"' EXIT
 
+LAB_LUN_CONFIG=$(each_lun lun_section)
 lab_up
 SECTORS=$(sectors "$KERNEL_DEVICE")
-LAB_LUN_CONFIG+=$'\nwwid = '$(in_host a cat /sys/block/sda/device/wwid)
-for h in "${LAB_HOSTS[@]}"; do
-    host_config "$h"
-    run_init "$h"
-done
+for h in "${LAB_HOSTS[@]}"; do run_init "$h"; done
 prove_array
 vm_up plain "$KERNEL_DEVICE"
 cluster_up

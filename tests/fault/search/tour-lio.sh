@@ -7,4 +7,4 @@ TARGET=lio SECTOR=${SECTOR:-4096}
 . "$(dirname "$0")/../../tour/targets.sh"
 target_up "$@"
 add_events transition takeover power_loss
-tour --plain-lun 2 --proofs 5 "$@"
+tour --lun 3 --lun 4 --plain-lun 2 --proofs 5 "$@"

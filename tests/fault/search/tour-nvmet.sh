@@ -7,4 +7,4 @@ TARGET=nvmet
 . "$(dirname "$0")/../../tour/targets.sh"
 target_up "$@"
 add_events transition takeover power_loss
-tour --plain-lun "${TARGET_NQN}2/1" --proofs 5 "$@"
+tour --lun "${TARGET_NQN}2/2" --lun "${TARGET_NQN}2/3" --plain-lun "${TARGET_NQN}2/1" --proofs 5 "$@"

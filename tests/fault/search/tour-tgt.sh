@@ -7,4 +7,4 @@ TARGET=tgt
 . "$(dirname "$0")/../../tour/targets.sh"
 target_up "$@"
 add_events power_loss
-tour --proofs 5 "$@"
+tour --lun 3 --lun 4 --proofs 5 "$@"
