@@ -498,8 +498,8 @@ rule_abort_told(struct trial *t)
     else
         trial_say(
             t, PROVE_PASS,
-            (struct advice){"assumes that aborts may be silent, and ends a "
-                            "dropped command only after 10 s",
+            (struct advice){"does not count on cheap aborts, and may end a "
+                            "dropped command late",
                             "repeat this test while the array is busy"},
             "a fenced host got an answer to each write, but none was aborted");
 }
