@@ -7,7 +7,7 @@
 #ifndef DETOUR_LUN_BLOCK_DISKS_LIFE_H
 #define DETOUR_LUN_BLOCK_DISKS_LIFE_H
 
-#include "lun/disk/traffic.h"
+#include "lun/block/disks/traffic.h"
 
 /* Starts zeroed, but for the name. */
 struct life {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Reads the counters of SCSI disks and of NVMe paths. */
-#include "lun/disk/traffic.h"
+#include "lun/block/disks/traffic.h"
 
 #include <stdio.h>
 #include <stdlib.h>
