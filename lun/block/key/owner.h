@@ -34,19 +34,23 @@ int key_owner_ask(struct key_owner *k, struct key_event ev);
  * failed before sent_ms, a time of clock_real_ms.  The caller holds no lock. */
 bool key_owner_has_lost_path(struct key_owner *k, uint64_t sent_ms);
 
+/* key_owner_has_spared - did this process's last path fence leave the commands of
+ * this path alone?  It did if the path has kept its key, or had none. */
+bool key_owner_has_spared(struct key_owner *k, const char *path);
+
 /* key_owner_close - begin no more work, and end all waits; NULL is fine. */
 void key_owner_close(struct key_owner *k);
 
 /* What the backend needs to know beyond lun_status. */
 struct key_view {
-    uint64_t no;        /* of the present or last registration */
-    uint64_t key;       /* 0 unless that stands; a fence may still be owed */
-    unsigned causes;    /* of the fence that is owed */
-    uint64_t doubted;   /* the key that it is owed for; or 0 */
-    uint64_t requested; /* the key when a peer's fence was last requested */
+    uint64_t no;          /* of the present or last registration */
+    uint64_t key;         /* 0 unless that stands; a fence may still be owed */
+    unsigned causes;      /* of the fence that is owed */
+    uint64_t doubted;     /* the key that it is owed for; or 0 */
+    uint64_t requested;   /* the key when a peer's fence was last requested */
     unsigned path_fences; /* as in key_machine */
-    bool needs_lock;    /* key_machine_needs_lock */
-    bool registering;   /* a REGISTER may be in flight */
+    bool needs_lock;      /* key_machine_needs_lock */
+    bool registering;     /* a REGISTER may be in flight */
 };
 
 /* key_owner_view, key_owner_status - any thread, with or without locks. */

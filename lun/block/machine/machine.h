@@ -181,6 +181,7 @@ struct key_machine {
     size_t most_disks;          /* since the last registration */
     bool others_clear;          /* the last action waited for such a process */
     unsigned path_fences;       /* counts those that have ended */
+    struct block_slaves spared; /* the last one has aborted nothing there */
     struct key_debt debt;
     struct key_search search;
 

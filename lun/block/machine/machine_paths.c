@@ -9,6 +9,7 @@
  * an error only FROM_TWIN follows, and the fence is repeated later.  It never
  * sends a LUN RESET. */
 #include <errno.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
@@ -19,6 +20,7 @@
 #define TURN_MS       1000 /* a registration or a stop waits for this */
 
 #define MAY_LACK_KEY (KEY_BIT(KEY_HOLDS_UNKNOWN) | KEY_BIT(KEY_HOLDS_NONE))
+#define NOT_ABORTED  (KEY_BIT(KEY_HOLDS_KEY) | KEY_BIT(KEY_HOLDS_NONE))
 
 /* ---- a path returns ------------------------------------------------------ */
 
@@ -97,6 +99,10 @@ end_fence(struct key_machine *m, const struct key_step *s, int error)
     struct key_retry *retry = &m->debt.path;
 
     m->path_fences++;
+    m->spared.n = 0;
+    for (size_t i = 0; i < m->table.n; i++)
+        if (KEY_BIT(m->table.paths[i].holds) & NOT_ABORTED)
+            strcpy(m->spared.names[m->spared.n++], m->table.paths[i].name);
     if (error && m->run.has_turn && !m->run.in_doubt)
         m->record.carriers.key = 0; /* no abort is unfinished */
     if (!error) {

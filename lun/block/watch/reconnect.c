@@ -38,8 +38,8 @@ struct reconnect {
     uint64_t survey_ms; /* of the next one */
     uint64_t cut_ms;    /* of the survey's last cohort_cut */
     uint64_t blind_ms,
-        retry_ms; /* no blind closing, and none at all, before then */
-    uint64_t key; /* whose absence shows a fence; 0: none */
+        retry_ms;         /* no blind closing, and none at all, before then */
+    uint64_t key;         /* whose absence shows a fence; 0: none */
     unsigned path_fences; /* of key_view, when it was last read */
     size_t n;
     struct watched disks[LUN_PATH_MAX];
@@ -352,7 +352,8 @@ follow_path_fences(struct reconnect *r)
     suspect_all(r, DROPPED_UNKNOWN);
     for (struct watched *w = r->disks; w < r->disks + r->n; w++)
         if (block_has_given_up(r->b, w->name) ||
-            clock_ms() < w->state.login_ms + PAUSE_MS)
+            (clock_ms() < w->state.login_ms + PAUSE_MS &&
+             !key_owner_has_spared(r->b->key, w->name)))
             dropped_suspect(&w->state, DROPPED_ABORT, clock_ms());
 }
 
