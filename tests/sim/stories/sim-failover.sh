@@ -39,6 +39,10 @@ check "and for its first probe of a slow array" \
 site=(seeds=3 transport=nvme preempt=fails connections=1 noop_s=2 polling_s=1 selector=round-robin)
 check "a repeated NVMe fence does not block the only connection" \
     holds 'excess < 8 && others < 0.2' "${site[@]}" hosts=2 pr_ms=500 story='cut:1+16 isolate:1@8.4+2.8'
+check "a host whose standby peers must all be fenced connects to another" \
+    holds 'failovers >= 1' "${site[@]}" seeds=8 connections=2 hosts=6 think_ms=500 spdk=yes pr_ms=300 pr_in_ms=100 \
+    pr_order=serial abort_ms=1500 \
+    story='unplug:3@0.14+31 cut:6@1.64+16 vanish:6@2.45+4.6 stop-plugin:1-3@4 vanish:3@5.7+9'
 check "a failback repeats a refused NVMe fence at once" \
     holds 'wait < 25' "${site[@]}" bulk=no spdk=yes failback_s=2 fast_io_fail_s=2 \
     story='drop:1+4 busy@6+22 isolate:2@14+3'
