@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* What Linux's counters say about the traffic on one path, for all processes. */
-#ifndef DETOUR_LUN_DISK_TRAFFIC_H
-#define DETOUR_LUN_DISK_TRAFFIC_H
+#ifndef DETOUR_LUN_BLOCK_DISKS_TRAFFIC_H
+#define DETOUR_LUN_BLOCK_DISKS_TRAFFIC_H
 
 #include "lun/disk/nvme.h"
 
