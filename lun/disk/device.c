@@ -161,21 +161,31 @@ device_ticket_holds(const struct device *d, uint64_t ticket)
     return ticket != 0 && ticket == count_uevents(d);
 }
 
-static void
+/* Reads what sysfs or a rescan can change without a uevent.
+ *
+ * returns: false if it cannot be read, or no disk is below */
+static bool
 read_view(struct device *d, const char *disk)
 {
     unsigned failures = sysfs_failures();
     struct stack_limits limits;
     struct lun_view view = stack_read(disk, &limits);
+    bool can_trim = sysfs_read_number(disk, "queue/discard_max_bytes") > 0;
 
     /* Disks that are being removed have no attributes. */
     if (sysfs_failures() != failures || view.flush == VIEW_FLUSH_UNKNOWN)
-        return;
+        return false;
     d->facts.view = view;
+    d->facts.can_trim = can_trim;
     d->max_transfer = limits.transfer;
     d->no_commands = !limits.commands;
     d->no_discard = !d->facts.can_trim || limits.lower_discard;
     d->no_punch = d->no_zero_range = limits.lower_zeroes;
+    /* Without a cache, FUA takes no flush: blk_flush_policy() in Linux'
+     * block/blk-flush.c. */
+    d->fua = view.flush != VIEW_FLUSH_NATIVE ||
+             sysfs_read_number(disk, "queue/fua") == 1;
+    return true;
 }
 
 static uint32_t
@@ -213,8 +223,10 @@ read_names(const char *name)
 }
 
 /* Device mapper reports "write through" and no discard for a map without disks,
- * which says nothing about the LUN. */
-static void
+ * which says nothing about the LUN.
+ *
+ * returns: whether all facts have been read */
+static bool
 read_disk_facts(struct device *d)
 {
     struct device_facts *f = &d->facts;
@@ -225,10 +237,10 @@ read_disk_facts(struct device *d)
         strcpy(disk, d->name);
     t.physical = read_size(disk, "queue/physical_block_size");
     if (t.physical == 0)
-        return;
+        return false;
     f->no_disks = has_no_disks(d, disk);
     if (f->no_disks)
-        return;
+        return false;
     if (!f->array.vendor[0])
         f->array = read_names(disk);
     t.optimal = read_size(disk, "queue/optimal_io_size");
@@ -240,12 +252,27 @@ read_disk_facts(struct device *d)
      * size constraints know only those. */
     if (t.optimal > f->preferred && !(t.optimal & (t.optimal - 1)))
         f->preferred = t.optimal;
-    f->can_trim = sysfs_read_number(disk, "queue/discard_max_bytes") > 0;
-    read_view(d, disk);
-    /* Without a cache, FUA takes no flush: blk_flush_policy() in Linux'
-     * block/blk-flush.c. */
-    d->fua = f->view.flush != VIEW_FLUSH_NATIVE ||
-             sysfs_read_number(disk, "queue/fua") == 1;
+    return read_view(d, disk);
+}
+
+/* Only a new table changes a multipath device's topology, and it sends a uevent. */
+static void
+renew_disk_facts(struct device *d)
+{
+    unsigned failures = sysfs_failures();
+    uint64_t uevents = count_uevents(d);
+    bool same_table =
+        d->multipath && d->uevents_fd >= 0 && uevents == d->table_uevents;
+
+    if (same_table && read_view(d, d->name)) {
+        d->flush_ticket =
+            d->facts.view.flush == VIEW_FLUSH_NATIVE ? uevents : 0;
+        return;
+    }
+    d->table_uevents = 0;
+    if (read_disk_facts(d) && sysfs_failures() == failures)
+        d->table_uevents = uevents;
+    device_check_flushes(d);
 }
 
 static int
@@ -418,11 +445,12 @@ device_read_facts(struct device *d)
 {
     const struct device_facts old = d->facts, *now = &d->facts;
 
-    if (d->file)
+    if (d->file) {
         d->facts.can_trim = !d->no_punch;
-    else
-        read_disk_facts(d);
-    device_check_flushes(d);
+        device_check_flushes(d);
+    } else {
+        renew_disk_facts(d);
+    }
     return old.preferred != now->preferred ||
            memcmp(&old.topology, &now->topology, sizeof old.topology) != 0 ||
            old.view.cache != now->view.cache ||

@@ -40,7 +40,8 @@ struct device {
     int uevents_fd; /* the kernel's count of its uevents; or -1 */
 
     struct device_facts facts; /* for the thread that calls device_read_facts */
-    atomic_bool fua;           /* a write with RWF_DSYNC ends without a flush */
+    uint64_t table_uevents; /* likewise: their count when the table was read */
+    atomic_bool fua;        /* a write with RWF_DSYNC ends without a flush */
 
     _Atomic uint64_t flush_ticket; /* of the last device_check_flushes */
     atomic_bool no_commands;       /* its disks lack stack_limits.commands */

@@ -6,9 +6,14 @@
 
 #include "common/helper/helper.h"
 
+enum layer_kind {
+    LAYER_VOLUME, /* the walk goes deeper only here */
+    LAYER_MULTIPATH,
+    LAYER_DISK,
+};
+
 struct walk {
-    /* is_lun: the walk goes no deeper */
-    void (*visit)(const char *layer, bool is_lun, void *opaque);
+    void (*visit)(const char *layer, enum layer_kind kind, void *opaque);
     void *opaque;
 };
 
@@ -19,14 +24,17 @@ descend(const char *name, void *opaque)
 {
     const struct walk *w = opaque;
     char disk[SYSFS_NAME_MAX];
-    bool is_lun = sysfs_is_multipath(name);
 
-    if (!is_lun && sysfs_whole_disk(name, disk))
-        name = disk;
-    is_lun = is_lun || sysfs_slaves(name, NULL, 0) == 0;
-    w->visit(name, is_lun, w->opaque);
-    if (!is_lun)
+    if (sysfs_is_multipath(name)) {
+        w->visit(name, LAYER_MULTIPATH, w->opaque);
+    } else if (sysfs_whole_disk(name, disk)) {
+        descend(disk, opaque);
+    } else if (sysfs_slaves(name, NULL, 0) == 0) {
+        w->visit(name, LAYER_DISK, w->opaque);
+    } else {
+        w->visit(name, LAYER_VOLUME, w->opaque);
         sysfs_each(name, "slaves", descend, opaque);
+    }
 }
 
 /* Without a cache, submit_bio_noacct() completes a flush, and removes FUA. */
@@ -40,9 +48,9 @@ cache_is(const char *name, const char *mode)
 }
 
 static void
-note_discarding(const char *layer, bool is_lun, void *discards)
+note_discarding(const char *layer, enum layer_kind kind, void *discards)
 {
-    (void)is_lun;
+    (void)kind;
     if (cache_is(layer, "write through"))
         *(bool *)discards = true;
 }
@@ -63,11 +71,11 @@ struct lun_visitor {
 };
 
 static void
-visit_lun(const char *layer, bool is_lun, void *opaque)
+visit_lun(const char *layer, enum layer_kind kind, void *opaque)
 {
     const struct lun_visitor *v = opaque;
 
-    if (is_lun)
+    if (kind != LAYER_VOLUME)
         v->visit(layer, v->opaque);
 }
 
@@ -134,7 +142,7 @@ survey_path(const char *disk, void *opaque)
 }
 
 static void
-survey_layer(const char *layer, bool is_lun, void *opaque)
+survey_layer(const char *layer, enum layer_kind kind, void *opaque)
 {
     struct survey *s = opaque;
 
@@ -142,12 +150,10 @@ survey_layer(const char *layer, bool is_lun, void *opaque)
         s->discards = true;
     else
         s->has_cache = true;
-    if (!is_lun)
-        return;
-    if (sysfs_is_multipath(layer)) {
+    if (kind == LAYER_MULTIPATH) {
         s->map = read_sizes(layer);
         sysfs_each(layer, "slaves", survey_path, s);
-    } else {
+    } else if (kind == LAYER_DISK) {
         s->has_disk = true;
         s->limits.commands |= takes_commands(layer);
     }

@@ -137,16 +137,19 @@ find_in_daemon(const struct multipathd_map *daemon, const char *name)
     return NULL;
 }
 
-/* dm holds it: it is good unless something speaks against it. */
-static void
+/* dm holds it: it is good unless something speaks against it.
+ *
+ * returns: what its driver says */
+static enum lun_path_state
 fill_slave(struct lun_path *p, const char *name, const struct dm_path *dm,
            const struct multipathd_path *daemon)
 {
     char why[64];
+    enum lun_path_state state = path_state(name, why, sizeof why);
 
     *p = (struct lun_path){.state = LUN_PATH_GOOD};
     snprintf(p->name, sizeof p->name, "%s", name);
-    if (path_state(name, why, sizeof why) == LUN_PATH_FAILED)
+    if (state == LUN_PATH_FAILED)
         fail(p, "state", why);
     p->spare = dm && dm->spare;
     p->given_up = dm && !dm->active;
@@ -161,15 +164,16 @@ fill_slave(struct lun_path *p, const char *name, const struct dm_path *dm,
     if (daemon && daemon->checker[0])
         add(p->detail, sizeof p->detail, "%s checker: %s", daemon->checker,
             daemon->state);
+    return state;
 }
 
 /* A removed disk stays a slave until the map is reloaded. */
 static bool
-is_removed(const char *name)
+is_removed(const char *name, enum lun_path_state state)
 {
     char text[64];
 
-    return path_state(name, text, sizeof text) == LUN_PATH_UNKNOWN &&
+    return state == LUN_PATH_UNKNOWN &&
            sysfs_read(name, "size", text, sizeof text) == -ENOENT;
 }
 
@@ -182,9 +186,11 @@ gather_slaves(const struct device *d, const struct dm_map *map,
 
     n = MIN(n, LUN_PATH_MAX); /* the keeper reports more (block.c) */
     for (size_t i = 0; i < n; i++) {
-        fill_slave(&paths[found], slaves[i], find_in_map(map, slaves[i]),
-                   find_in_daemon(daemon, slaves[i]));
-        found += !is_removed(slaves[i]);
+        enum lun_path_state state =
+            fill_slave(&paths[found], slaves[i], find_in_map(map, slaves[i]),
+                       find_in_daemon(daemon, slaves[i]));
+
+        found += !is_removed(slaves[i], state);
     }
     return found;
 }

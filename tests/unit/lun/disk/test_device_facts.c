@@ -109,6 +109,28 @@ test_offloads_that_exceed_a_disk_are_not_used(void **state)
     assert_true(map.no_punch && map.no_zero_range);
 }
 
+static void
+test_only_the_topology_waits_for_a_uevent(void **state)
+{
+    (void)state;
+    map.uevents_fd = memfd_create("uevent_seqnum", MFD_CLOEXEC);
+    device_read_facts(&map);
+    fake_sysfs_put(QUEUE "optimal_io_size", "65536");
+    fake_sysfs_put(QUEUE "write_cache", "write through");
+    device_read_facts(&map);
+    assert_int_equal(map.facts.view.cache, VIEW_CACHE_NONE);
+    assert_int_equal(map.flush_ticket, 0);
+    assert_int_equal(map.facts.topology.optimal, 0);
+    assert_int_equal(pwrite(map.uevents_fd, "7\n", 2, 0), 2);
+    device_read_facts(&map);
+    assert_int_equal(map.facts.topology.optimal, 65536);
+    /* Linux releases the old table's disks after its uevent. */
+    fake_sysfs_remove("class/block/dm-3/slaves/sdb");
+    device_read_facts(&map);
+    assert_true(map.facts.no_disks);
+    close(map.uevents_fd);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, fixture_teardown)
 
 int
@@ -120,6 +142,7 @@ main(void)
         TEST(test_cache_of_one_disk_counts),
         TEST(test_map_below_a_volume_discards_its_flushes),
         TEST(test_new_table_voids_a_ticket),
+        TEST(test_only_the_topology_waits_for_a_uevent),
         TEST(test_offloads_that_exceed_a_disk_are_not_used),
     };
 
