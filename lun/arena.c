@@ -71,21 +71,38 @@ free_if_idle_locked(struct arena *a)
     free(a);
 }
 
+static struct arena *
+find_locked(const void *buffer, size_t *i)
+{
+    for (struct arena *a = LIST_FIRST(&arenas); a; a = LIST_NEXT(a, entry)) {
+        *i = ((uintptr_t)buffer - (uintptr_t)a->first) / a->size;
+        if (*i < a->n)
+            return a;
+    }
+    return NULL;
+}
+
+struct arena *
+arena_find(const void *buffer, size_t *i)
+{
+    SCOPED_LOCK(&lock);
+    return find_locked(buffer, i);
+}
+
 bool
 arena_return(const void *buffer)
 {
-    SCOPED_LOCK(&lock);
-    for (struct arena *a = LIST_FIRST(&arenas); a; a = LIST_NEXT(a, entry)) {
-        size_t i = ((uintptr_t)buffer - (uintptr_t)a->first) / a->size;
+    struct arena *a;
+    size_t i;
 
-        if (i >= a->n)
-            continue;
-        a->in_use[i] = false;
-        if (a->destroyed)
-            free_if_idle_locked(a);
-        return true;
-    }
-    return false;
+    SCOPED_LOCK(&lock);
+    a = find_locked(buffer, &i);
+    if (!a)
+        return false;
+    a->in_use[i] = false;
+    if (a->destroyed)
+        free_if_idle_locked(a);
+    return true;
 }
 
 void

@@ -23,6 +23,9 @@ struct arena *arena_create(size_t n, size_t size);
  * owns:    ended by buffers_free */
 void *arena_take(struct arena *a, size_t i);
 
+/* arena_find - the arena of a buffer in use, and its number there; or NULL. */
+struct arena *arena_find(const void *buffer, size_t *i);
+
 /* arena_return - for buffers_free.  false: buffer belongs to no arena. */
 bool arena_return(const void *buffer);
 

@@ -8,6 +8,7 @@
 
 #include "common/clock.h"
 #include "common/rules.h"
+#include "lun/arena.h"
 #include "lun/buffers.h"
 #include "plugin/route/peers/peers.h"
 
@@ -303,21 +304,37 @@ attempt_came(struct attempt *a)
     attempt_step(a, &ev);
 }
 
-/* The device keeps a buffer that was lent to it, so the request gets a new one.
- */
+/* The device may keep a buffer that was lent to it, so the request gets a new one.
+ * If it never had the request, an arena's buffer is idle again but stays resident.
+ * Keeping both would make a failover need more memory than the cap allows. */
+static void
+abandon_lent(struct request *q, struct lun_io *io)
+{
+    size_t number = 0;
+    struct arena *arena = arena_find(q->data, &number);
+    char *released;
+
+    q->data = buffers_get(&(struct buffers){0}, q->room ? q->room : q->count);
+    if (q->data && q->op == LUN_WRITE)
+        memcpy(q->data, io->data, q->count);
+    lun_abandon(io);
+    released = arena ? arena_take(arena, number) : NULL;
+    if (released) {
+        free(q->data);
+        q->data = released;
+    }
+}
+
 void
 attempt_abandon(struct attempt *a)
 {
     struct request *q = a->q;
     bool lent = q->data && q->data == a->io->data;
 
-    if (lent) {
-        q->data =
-            buffers_get(&(struct buffers){0}, q->room ? q->room : q->count);
-        if (q->data && q->op == LUN_WRITE)
-            memcpy(q->data, a->io->data, q->count);
-    }
-    lun_abandon(a->io);
+    if (lent)
+        abandon_lent(q, a->io);
+    else
+        lun_abandon(a->io);
     attempt_step(a, &(struct course_event){.kind = COURSE_GIVEN_UP});
     if (lent && !q->data)
         course_answer(&a->course, -ENOMEM);

@@ -17,7 +17,7 @@ struct request {
     uint64_t count;  /* bytes; 0 for LUN_FLUSH */
     char *data;      /* READ: filled; WRITE: read only; the VM's buffer */
     /* Not for request_run: data is from buffers_get or arena_take, and goes to
-     * the device without a copy.  An abandoned request keeps it, and data is then
+     * the device without a copy.  An abandoned request may keep it; data is then
      * replaced from buffers_get; or by NULL, and the request fails with -ENOMEM. */
     bool lends;
     bool waits_for_space; /* the caller repeats it after -ENOSPC */

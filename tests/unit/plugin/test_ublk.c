@@ -365,6 +365,22 @@ test_ublk_slot_gets_a_whole_new_buffer_after_a_hang(void **state)
     assert_int_equal(driver.data[0][KiB - 1], 'x');
 }
 
+/* As for a request that has waited at the cap. */
+static void
+test_ublk_slot_keeps_a_buffer_that_the_device_never_had(void **state)
+{
+    (void)state;
+    ANSWERS({.error = HANGS});
+    assert_int_equal(ublk_serve(&device, threads), 0);
+    ask(0, UBLK_READ, 0, KiB);
+    eventually(t.submitted == 1);
+    gate_cut(&t.gate);
+    assert_true(gate_drain(&t.gate, clock_ms() + PATIENCE_MS));
+    gate_open_local(&t.gate, 2);
+    eventually(atomic_load(&driver.result[0]) == KiB);
+    assert_ptr_equal(t.ios[1].data, t.ios[0].data);
+}
+
 /* As for a configuration that has changed. */
 static void
 test_ublk_requests_wait_while_the_lun_is_left(void **state)
@@ -722,6 +738,7 @@ main(void)
         UBLK(test_ublk_serves_what_the_kernel_asks),
         UBLK(test_ublk_errors_are_the_block_layers),
         UBLK(test_ublk_slot_gets_a_whole_new_buffer_after_a_hang),
+        UBLK(test_ublk_slot_keeps_a_buffer_that_the_device_never_had),
         UBLK(test_ublk_writes_zeroes_where_the_lun_cannot),
         UBLK(test_ublk_requests_wait_while_the_lun_is_left),
         UBLK(test_ublk_device_that_comes_meanwhile_waits_too),
