@@ -255,7 +255,8 @@ read_disk_facts(struct device *d)
     return read_view(d, disk);
 }
 
-/* Only a new table changes a multipath device's topology, and it sends a uevent. */
+/* Only a new table changes a multipath device's topology, and it sends a uevent.
+ * The exception is the discard granularity, which can be 0 while discard is off. */
 static void
 renew_disk_facts(struct device *d)
 {
@@ -263,8 +264,11 @@ renew_disk_facts(struct device *d)
     uint64_t uevents = count_uevents(d);
     bool same_table =
         d->multipath && d->uevents_fd >= 0 && uevents == d->table_uevents;
+    bool lacks_names = !d->facts.array.vendor[0] && !d->no_commands;
+    bool could_trim = d->facts.can_trim;
 
-    if (same_table && read_view(d, d->name)) {
+    if (same_table && !lacks_names && read_view(d, d->name) &&
+        d->facts.can_trim == could_trim) {
         d->flush_ticket =
             d->facts.view.flush == VIEW_FLUSH_NATIVE ? uevents : 0;
         return;

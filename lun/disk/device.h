@@ -43,7 +43,7 @@ struct device {
     uint64_t table_uevents; /* likewise: their count when the table was read */
     atomic_bool fua;        /* a write with RWF_DSYNC ends without a flush */
 
-    _Atomic uint64_t flush_ticket; /* of the last device_check_flushes */
+    _Atomic uint64_t flush_ticket; /* of the last reading of sysfs */
     atomic_bool no_commands;       /* its disks lack stack_limits.commands */
     _Atomic uint64_t max_transfer; /* stack_limits.transfer */
 
@@ -78,7 +78,7 @@ void device_put(struct device *d);
  */
 int device_refresh(struct device *d, const char *path, bool *grown);
 
-/* device_read_facts - read d->facts again, as a whole.  The kernel changes them
+/* device_read_facts - bring d->facts up to date.  The kernel changes them
  * at a rescan, and when disks join a map.  Reads sysfs only.
  *
  * returns: whether they have changed

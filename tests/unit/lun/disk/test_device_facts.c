@@ -47,6 +47,7 @@ static void
 test_unmap_that_is_enabled_later_is_used(void **state)
 {
     (void)state;
+    map.uevents_fd = memfd_create("uevent_seqnum", MFD_CLOEXEC);
     assert_false(device_read_facts(&map) || map.facts.can_trim);
     map.no_punch = true;
     fake_sysfs_put(QUEUE "discard_max_bytes", "1048576");
@@ -54,6 +55,7 @@ test_unmap_that_is_enabled_later_is_used(void **state)
     assert_true(device_read_facts(&map));
     assert_true(map.facts.can_trim && !map.no_discard && !map.no_punch);
     assert_int_equal(map.facts.topology.discard, 65536);
+    close(map.uevents_fd);
 }
 
 static void
@@ -116,6 +118,8 @@ test_only_the_topology_waits_for_a_uevent(void **state)
     map.uevents_fd = memfd_create("uevent_seqnum", MFD_CLOEXEC);
     device_read_facts(&map);
     fake_sysfs_put(QUEUE "optimal_io_size", "65536");
+    device_read_facts(&map);
+    assert_true(device_ticket_holds(&map, map.flush_ticket));
     fake_sysfs_put(QUEUE "write_cache", "write through");
     device_read_facts(&map);
     assert_int_equal(map.facts.view.cache, VIEW_CACHE_NONE);
