@@ -370,15 +370,19 @@ static void
 test_ublk_slot_keeps_a_buffer_that_the_device_never_had(void **state)
 {
     (void)state;
-    ANSWERS({.error = HANGS});
+    ANSWERS({.error = 0}, {.error = HANGS});
     assert_int_equal(ublk_serve(&device, threads), 0);
-    ask(0, UBLK_READ, 0, KiB);
-    eventually(t.submitted == 1);
+    assert_int_equal(answer_to(0, UBLK_READ, 0, KiB), KiB);
+    memset(driver.data[0], 'w', KiB);
+    ask(0, UBLK_WRITE, 0, KiB);
+    eventually(t.submitted == 2);
     gate_cut(&t.gate);
     assert_true(gate_drain(&t.gate, clock_ms() + PATIENCE_MS));
+    lun_tally_end(&t.left);
     gate_open_local(&t.gate, 2);
     eventually(atomic_load(&driver.result[0]) == KiB);
-    assert_ptr_equal(t.ios[1].data, t.ios[0].data);
+    assert_ptr_equal(t.ios[2].data, t.ios[1].data);
+    assert_int_equal(t.disk[KiB - 1], 'w');
 }
 
 /* As for a configuration that has changed. */
