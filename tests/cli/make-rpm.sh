@@ -41,7 +41,7 @@ is "the plugin lies where this nbdkit looks" \
 is "each daemon has its unit" \
     "$(for p in nbdkit-detour-plugin detour-proxy detour-health; do
         query "$p" --list | grep -c '/systemd/system/detour-.*\.service$'
-    done | xargs)" "5 1 1"
+    done | xargs)" "6 1 1"
 is "an upgrade restarts what VMs do not notice" \
     "$(for p in "$dir"/rpm/*."$(uname -m)".rpm; do
         rpm --query --package --scripts "$p" | grep '^restart'
@@ -59,11 +59,11 @@ version=$(sed -n 's/^VERSION *:= *//p' Makefile)
 is "what is installed runs" "$("$dir/root/usr/bin/detourctl" --version)" \
     "detourctl $(deploy/version "$version")"
 is "the units name programs where they are, also with Fedora's /usr/bin" "$(
-    cat "$dir"/root/usr/lib/systemd/system/*.service | grep -o '/usr/[a-z]*/detour[a-z-]*' |
+    cat "$dir"/root/usr/lib/systemd/system/*.service | grep -o '/usr/[a-z]*/detour[a-z/-]*' |
         sort -u | while read -r program; do
             [[ -x $dir/root$program ]] && echo "$program" || echo "missing:$program"
         done | xargs
-)" "/usr/bin/detour-device /usr/bin/detour-health /usr/bin/detour-keeper /usr/bin/detour-proxy /usr/bin/detourctl"
+)" "$(echo /usr/bin/detour{-device,-health,-keeper,-proxy,ctl} /usr/libexec/detour/{hold,ready})"
 check "and nbdkit loads it" \
     nbdkit "$dir/root$plugins/nbdkit-detour-plugin.so" --dump-plugin
 is "they are of one version" \
