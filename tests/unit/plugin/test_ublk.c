@@ -34,6 +34,7 @@ static struct {
     atomic_int result[DEPTH];
     atomic_uint fetched_at_once;
     atomic_bool stalls[DEPTH]; /* that slot's thread, after its next answer */
+    atomic_bool defers[DEPTH]; /* that slot's request is only task work */
     atomic_int rings_left;     /* then one cannot be created */
     int opened;                /* the plugin's descriptor */
     atomic_uint refuses;       /* a bit for each slot whose fetch gets EBADF */
@@ -64,6 +65,8 @@ int __real_io_uring_queue_init(unsigned n, struct io_uring *ring,
                                unsigned flags);
 int __wrap_io_uring_queue_init(unsigned n, struct io_uring *ring,
                                unsigned flags);
+int __real_io_uring_get_events(struct io_uring *ring);
+int __wrap_io_uring_get_events(struct io_uring *ring);
 int __wrap_uname(struct utsname *system);
 
 int
@@ -155,14 +158,38 @@ __wrap_io_uring_submit(struct io_uring *ring)
 }
 
 static void
-ask(unsigned tag, uint32_t op, uint64_t offset, uint32_t bytes)
+deliver(unsigned tag)
+{
+    /* The kernel's release, which the thread sanitizer does not see. */
+    atomic_fetch_add(driver.tail[tag], 0);
+    assert_int_equal(write(driver.ours[tag], "", 1), 1);
+}
+
+int
+__wrap_io_uring_get_events(struct io_uring *ring)
+{
+    for (unsigned tag = 0; tag < DEPTH; tag++) {
+        bool ours = driver.tail[tag] == (atomic_uint *)ring->cq.ktail;
+
+        if (ours && atomic_exchange(&driver.defers[tag], false))
+            deliver(tag);
+    }
+    return __real_io_uring_get_events(ring);
+}
+
+static void
+describe(unsigned tag, uint32_t op, uint64_t offset, uint32_t bytes)
 {
     driver.asked[tag] = (struct ublk_request){
         .op = op, .sectors = bytes / 512, .first_sector = offset / 512};
     atomic_store(&driver.result[tag], NOT_YET);
-    /* The kernel's release, which the thread sanitizer does not see. */
-    atomic_fetch_add(driver.tail[tag], 0);
-    assert_int_equal(write(driver.ours[tag], "", 1), 1);
+}
+
+static void
+ask(unsigned tag, uint32_t op, uint64_t offset, uint32_t bytes)
+{
+    describe(tag, op, offset, bytes);
+    deliver(tag);
 }
 
 static int
@@ -622,6 +649,23 @@ test_ublk_sweep_waits_for_a_write_in_another_ring(void **state)
     eventually(atomic_load(&driver.result[1]) == KiB);
 }
 
+/* Linux puts a request into the ring only when that ring's thread enters it. */
+static void
+test_ublk_sweep_waits_for_a_write_that_is_in_no_ring_yet(void **state)
+{
+    struct gate_request older = {.writes = true, .offset = KiB, .count = KiB};
+
+    (void)state;
+    assert_int_equal(gate_try(&t.gate, &older, 0), 0);
+    assert_int_equal(ublk_serve(&device, threads), 0);
+    describe(1, UBLK_WRITE, KiB, KiB);
+    driver.defers[1] = true;
+    assert_int_equal(answer_to(0, UBLK_READ, 0, KiB), KiB);
+    assert_int_equal(LOCKED(&t.gate.lock, t.gate.held), 1);
+    gate_finish(&t.gate, &older);
+    eventually(atomic_load(&driver.result[1]) == KiB);
+}
+
 static void
 test_ublk_sweep_at_the_barrier_survives_a_reload(void **state)
 {
@@ -760,6 +804,7 @@ main(void)
         THREADS(test_ublk_device_that_comes_meanwhile_waits_too),
         THREADS(test_ublk_lun_is_not_left_under_a_request),
         THREADS(test_ublk_sweep_waits_for_a_write_in_another_ring),
+        THREADS(test_ublk_sweep_waits_for_a_write_that_is_in_no_ring_yet),
         THREADS(test_ublk_sweep_at_the_barrier_survives_a_reload),
         THREADS(test_ublk_loss_fails_one_flush_of_any_thread),
         THREADS(test_ublk_no_thread_serves_if_one_is_refused),
