@@ -2,10 +2,11 @@
 /* Starts and stops the threads that serve a ublk device.  All serve, or none.
  *
  * The driver copes badly with a process that has fetched only some of the tags.
- * Linux 6.17 never cancels these commands after a recovery, so the process cannot
- * exit and no other one gets the device: ublk_mark_io_ready() and ublk_cancel_cmd()
- * in drivers/block/ublk_drv.c.  So the threads start in stages.  Whatever else can
- * fail comes before the first fetch, and no thread leaves before the last one.
+ * Linux before 7.1 never cancels these commands after a recovery, so the process
+ * cannot exit and no other one gets the device: ublk_mark_io_ready() and
+ * ublk_cancel_cmd() in drivers/block/ublk_drv.c.  So the threads start in stages.
+ * Whatever else can fail comes before the first fetch, and no thread leaves before
+ * the last one.
  *
  * Threads: nbdkit's give the orders, one at a time. */
 #include "plugin/ublk.h"
