@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* What all connections have in common: the configuration, the certificates,
- * the LUNs, and the list of the connections themselves with its limits. */
+ * the LUNs, and the list of the connections themselves with its limits.
+ *
+ * threads: the main thread, which accepts and reloads; the control socket's;
+ * one for each active connection (conn.h); one for all standby ones (park.h). */
 #ifndef DETOUR_PROXY_SERVER_H
 #define DETOUR_PROXY_SERVER_H
 
