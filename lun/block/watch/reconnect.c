@@ -48,7 +48,7 @@ struct reconnect {
     struct hostlock turn, pause;
     char closed[SYSFS_NAME_MAX]; /* "": it has no turn */
     unsigned closed_port;
-    bool was_given_up;
+    bool was_given_up; /* when the turn began */
     uint64_t closed_ms;
     struct job_call *closing;
 };
@@ -400,6 +400,22 @@ end_turn(struct reconnect *r)
     r->closed[0] = '\0';
 }
 
+/* This process has the turn. */
+static void
+begin_closing(struct reconnect *r, const struct watched *w)
+{
+    hostlock_close(&r->pause);
+    r->pause = pause_begin(r->rundir, w->name);
+    r->closing = start(r, w, close_connection);
+    if (!r->closing) {
+        end_turn(r);
+        return;
+    }
+    strcpy(r->closed, w->name);
+    r->closed_port = w->state.port;
+    r->closed_ms = clock_ms();
+}
+
 static void
 begin_turn(struct reconnect *r, const struct watched *w)
 {
@@ -407,18 +423,12 @@ begin_turn(struct reconnect *r, const struct watched *w)
     if (is_any_recovering(r) ||
         hostlock_open(&r->turn, r->rundir, NULL, "", "@reconnect") < 0)
         return;
-    if (hostlock_exclusive(&r->turn, 0) == 0) {
-        r->pause = pause_begin(r->rundir, w->name);
-        r->closing = start(r, w, close_connection);
-    }
-    if (!r->closing) {
+    if (hostlock_exclusive(&r->turn, 0) != 0) {
         end_turn(r);
         return;
     }
-    strcpy(r->closed, w->name);
-    r->closed_port = w->state.port;
     r->was_given_up = block_has_given_up(r->b, w->name);
-    r->closed_ms = clock_ms();
+    begin_closing(r, w);
 }
 
 static void
@@ -517,8 +527,8 @@ step_all(struct reconnect *r)
         }
     }
     if (r->closed[0] && first && !is_any_recovering(r))
-        end_turn(r);
-    if (r->closed[0])
+        begin_closing(r, first);
+    else if (r->closed[0])
         tend_turn(r);
     else if (first && clock_ms() >= r->retry_ms)
         begin_turn(r, first);
