@@ -550,9 +550,10 @@ array_keeps_writes(struct router *r, bool first)
 static bool
 may_still_drain(struct router *r)
 {
-    uint64_t latency_ms = gate_latency_ms(&r->gate);
+    uint64_t latency_ms = MAX(gate_latency_ms(&r->gate), r->move.latency_ms);
     bool first = !r->move.drain_ms;
 
+    r->move.latency_ms = latency_ms;
     if (first)
         r->move.drain_ms = clock_ms() + r->opt.lun->timers.io_timeout;
     if (!r->session && r->latency_ms > latency_ms)

@@ -433,14 +433,22 @@ return_ms(const struct route *r, const struct scene *s)
     return MAX(from, r->home_failed_ms) + route_hold_down_ms(r, s->opt);
 }
 
+/* A failback stops all I/O until the slow requests have completed.  But this host's
+ * load can keep the peer busy for hours, and delays the peer's own VMs. */
+static bool
+awaits_busy_peer(const struct route *r, const struct scene *s)
+{
+    return route_is_busy(r, s) &&
+           s->now_ms < r->fault.noticed_ms + CHASE_MOST_MS;
+}
+
 static bool
 may_return(const struct route *r, const struct scene *s)
 {
     return !r->manual && !r->latch.shut && may_go_home(s) &&
            !(s->view->hung && route_wait_for_peer(r, s)) &&
-           !route_is_busy(r, s) &&
-           s->view->local_registered && fit_ms(r, s) != 0 &&
-           s->now_ms >= return_ms(r, s);
+           !awaits_busy_peer(r, s) && s->view->local_registered &&
+           fit_ms(r, s) != 0 && s->now_ms >= return_ms(r, s);
 }
 
 static enum route_do

@@ -64,6 +64,9 @@ route_spend(struct route *r, const struct scene *s)
         r->had_choice |=
             s->view->peers[i].ready &&
             s->view->peers[i].evidence_ms[EVIDENCE_PROBED] >= r->fault.began_ms;
+    /* Otherwise a failback would have no time left for that peer's queue. */
+    if (r->served_by != ROUTE_SELF && route_is_busy(r, s))
+        r->had_choice = false;
     r->counted_ms = s->now_ms;
 }
 

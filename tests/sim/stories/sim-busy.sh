@@ -28,6 +28,11 @@ check "under a brisk load, another LUN's answers show that the port works" \
     holds "$STAYS" hosts=2 luns=2 think_ms=5 bulk=no slow_ms=1200 story=burst:1%1@1
 check "a busy peer is kept" \
     holds 'failovers == 1 && fences == 0' story='redirect:1+15 burst:1@1'
+for san in initiator=fc preempt=refused; do
+    check "$san: a host whose load keeps its peer busy fails back, and aborts nothing" \
+        holds 'others < 1 && fences == 1 && !aborted' seeds=3 $san aborts=silent hosts=2 bulk=no \
+        since_ms=62000 story='unplug:1+5 burst:1@6+65'
+done
 check "a host that gets only BUSY fails over after the grace" \
     holds 'failovers == 1 && wait > 4 && wait < 6' story=reject:1+10
 check "so does one whose paths go silent behind a burst" \
