@@ -188,7 +188,7 @@ note_plugins(const struct round *r, const struct task *task)
         return;
     runs_ms = &r->f->runs_ms[t->host - r->g->config->hosts];
     if (!*runs_ms)
-        *runs_ms = r->asked_ms;
+        *runs_ms = clock_ms(); /* a round can wait long for that host */
 }
 
 static void
@@ -203,15 +203,22 @@ note_fences(const struct round *r)
 
 /* ---- asking -------------------------------------------------------------- */
 
-/* A proxy that does not know the query refuses it at once. */
+/* A proxy that does not know the query refuses it at once.  So does one that is
+ * stopping, but its status has shown a release that knows the query. */
 static void
 take_own_answer(struct round *r, size_t i, size_t member)
 {
+    const struct config *c = r->g->config;
+    const json_t *luns =
+        json_object_get(r->words[c->self - c->hosts].proxy, "luns");
+    bool knows_query =
+        field_has(field_find(luns, "lun", r->tasks[i].lun->name), "idle_s");
     struct gone_view *v = &r->tasks[i].view;
     uint64_t late_ms = clock_ms() + CTL_TIMEOUT_MS / 2;
 
-    v->answers[member] = ctl_proxies_ask_own(r->g->config, &r->names[i]);
-    v->incomplete |= !v->answers[member] && clock_ms() >= late_ms;
+    v->answers[member] = ctl_proxies_ask_own(c, &r->names[i]);
+    v->incomplete |=
+        !v->answers[member] && (knows_query || clock_ms() >= late_ms);
     v->self = member;
     v->id = field_text(v->answers[member], "id");
 }

@@ -43,6 +43,14 @@ check "gone knows of a plugin's unfinished abort" \
     story='redirect:3+2 cut:1@1.3+20 death:1@1.5+20 drain:2+4'
 check "gone waits for a dead host's write that the network has delayed" \
     holds '!stale && others < 0.2' "${site[@]}" seeds=6 bulk=no story='unplug:1+12 crawl:1@2+8 vanish:1@2.4+20'
+check "a slow round does not shorten the wait for a booting host's proxy" \
+    holds '!stale' seeds=24 plugins=2 think_ms=500 connections=1 failback_s=2 noop_s=5 fast_io_fail_s=2 \
+    polling_s=1 cache=yes pr_order=exclusive \
+    story='vanish:1@0.98+1.739 vanish:1@3.306^3+2.076 flaky@1.882+0.288 unplug:1@0.98+8.211'
+check "gone is not clear because the only fencer stops during the question" \
+    holds '!stale' seeds=6 hosts=2 plugins=2 think_ms=300 bulk=no path_fence=yes failback_s=2 \
+    "${HASTY[@]}" io_uring=no pr_ms=20 abort_ms=15000 \
+    story='cut:2/0@2.661+32 cut:2/1@2.661+7.185 stop-proxy:1@11.655+3.67 death:2@3.868+7.83'
 
 site=(seeds=5 bulk=no 'story=redirect:1+40 hang:2@2+40 lease:1@2.3+50')
 check "a peer has a dead client's write fenced" holds '!stale && others < 0.2' "${site[@]}"
