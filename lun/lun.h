@@ -332,6 +332,9 @@ struct lun_io {
     /* With an error: no copy of it can take effect any more.  Otherwise one
      * may, whatever the error, until this host is fenced. */
     bool ended;
+    /* Nothing of it has been sent: it waits for room in the device, a thread or
+     * its turn.  The owner may read this while it is submitted: lun_recall. */
+    _Atomic bool queued;
     size_t room; /* bytes at data */
     struct lun_queue *queue;
     struct lun_io *next; /* in lists of the library's own */
@@ -431,6 +434,13 @@ void lun_queue_interrupt(struct lun_queue *q);
  * owns:    the library; io is not the caller's any more
  */
 void lun_abandon(struct lun_io *io);
+
+/* lun_recall - take back a submitted request that is still queued.
+ *
+ * returns: true: it will not be sent or reaped, and is the caller's again.
+ *          false: the device may have it, and it is reaped as usual.
+ */
+bool lun_recall(struct lun_io *io);
 
 /* lun_fit_trim - make a range smaller, to whole blocks; perhaps to none.
  *

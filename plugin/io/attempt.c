@@ -104,7 +104,7 @@ describe(const struct attempt *a)
 static bool
 has_vanished(const struct attempt *a)
 {
-    return a->rq.waited && a->q->client_gone && rule_kept(RULE_VANISHED) &&
+    return a->q->client_gone && rule_kept(RULE_VANISHED) &&
            a->q->client_gone(a->q);
 }
 
@@ -114,7 +114,8 @@ enter(struct attempt *a, bool pauses, unsigned limit_ms)
 {
     int e = gate_try(router_gate(a->router), &a->rq, limit_ms);
 
-    if ((e == 0 || (e == -EAGAIN && !a->rq.deferred)) && has_vanished(a))
+    if ((e == 0 || (e == -EAGAIN && !a->rq.deferred)) && a->rq.waited &&
+        has_vanished(a))
         e = -ECANCELED;
     if (e == -EAGAIN && pauses && limit_ms &&
         clock_ms() >= a->course.waits_ms + limit_ms)
@@ -286,6 +287,14 @@ attempt_is_settled(const struct attempt *a)
     return flushes_is_settled(flushes_of(a), &a->flush);
 }
 
+static void
+release_io(struct attempt *a)
+{
+    if (a->io->data == a->q->data) /* it was lent */
+        a->io->data = NULL;
+    lun_io_put(a->io);
+}
+
 void
 attempt_came(struct attempt *a)
 {
@@ -298,10 +307,26 @@ attempt_came(struct attempt *a)
 
     if (data && a->course.op == LUN_READ && io->error == 0 && data != io->data)
         memcpy(data, io->data, io->count);
-    if (io->data == a->q->data) /* it was lent */
-        io->data = NULL;
-    lun_io_put(io);
+    release_io(a);
     attempt_step(a, &ev);
+}
+
+bool
+attempt_is_queued(const struct attempt *a)
+{
+    return lun_op_writes(a->io->op) && a->io->queued;
+}
+
+bool
+attempt_recall(struct attempt *a, unsigned age_ms)
+{
+    if (!attempt_is_queued(a) || clock_us() < a->begun_us + age_ms * 1000ULL)
+        return false;
+    if (!has_vanished(a) || !lun_recall(a->io))
+        return false;
+    release_io(a);
+    course_answer(&a->course, -ECANCELED);
+    return true;
 }
 
 /* The device may keep a buffer that was lent to it, so the request gets a new one.

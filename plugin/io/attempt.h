@@ -48,6 +48,17 @@ void attempt_step(struct attempt *a, const struct course_event *ev);
 void attempt_came(struct attempt *a);
 void attempt_abandon(struct attempt *a);
 
+/* attempt_is_queued - after ATTEMPT_LUN: is a->io a write, trim or zero that
+ * the device does not have yet? */
+bool attempt_is_queued(const struct attempt *a);
+
+/* attempt_recall - after ATTEMPT_LUN: drop such a request if its client has
+ * gone.  It must be older than age_ms, because nbdkit reports an orderly
+ * disconnect in the same way.
+ *
+ * returns: true: it is dropped, and attempt_advance follows */
+bool attempt_recall(struct attempt *a, unsigned age_ms);
+
 /* attempt_is_settled - after ATTEMPT_DOUBTS: is it known whether the flushes
  * beside this one have failed? */
 bool attempt_is_settled(const struct attempt *a);

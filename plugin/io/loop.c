@@ -25,6 +25,7 @@
 #define CLIENT_LOOK_MS 1000 /* has the client of a held request gone? */
 #define LIMIT_LOOK_MS  100  /* has one been held, or hung, for too long? */
 #define PAUSE_LOOK_MS  25   /* has a pause ended? */
+#define QUEUED_LOOK_MS 40   /* has the client of a queued write gone? */
 
 /* Larger requests are left to the links' threads, which share the TLS work. */
 #define POLLED_MAX (128u << 10)
@@ -38,6 +39,7 @@ struct loop {
     struct lun_queue *queue;
     struct requests held, paused, local, settling, done;
     uint64_t paused_ms;      /* the next look at paused */
+    uint64_t queued_ms;      /* the next look at local's queued writes; or 0 */
     int queue_fd;            /* for loop_poll; -1: that is not used */
     bool unsent;             /* something was submitted since lun_reap */
     unsigned at_peer;        /* requests; they keep session open */
@@ -111,6 +113,13 @@ peer_answered(struct link_call *call, int error, bool sent)
 }
 
 static void
+watch_if_queued(struct loop *l, const struct attempt *a)
+{
+    if (l->queued_ms == 0 && attempt_is_queued(a))
+        l->queued_ms = clock_ms() + QUEUED_LOOK_MS;
+}
+
+static void
 advance(struct loop *l, struct loop_request *r)
 {
     struct attempt *a = &r->attempt;
@@ -126,6 +135,7 @@ advance(struct loop *l, struct loop_request *r)
         TAILQ_INSERT_TAIL(&l->local, r, entry);
         a->io->opaque = r;
         lun_submit(l->queue, a->io);
+        watch_if_queued(l, a);
         l->unsent = true;
         break;
     case ATTEMPT_PEER:
@@ -207,6 +217,27 @@ give_up_hung(struct loop *l)
     }
 }
 
+/* On a busy array, a write can wait for seconds before the kernel gets it. */
+static void
+recall_queued(struct loop *l)
+{
+    struct requests local = TAILQ_HEAD_INITIALIZER(local);
+    struct loop_request *r;
+
+    if (l->queued_ms == 0 || clock_ms() < l->queued_ms)
+        return;
+    l->queued_ms = 0;
+    TAILQ_CONCAT(&local, &l->local, entry);
+    while ((r = take_first(&local))) {
+        if (attempt_recall(&r->attempt, QUEUED_LOOK_MS)) {
+            advance(l, r);
+        } else {
+            TAILQ_INSERT_TAIL(&l->local, r, entry);
+            watch_if_queued(l, &r->attempt);
+        }
+    }
+}
+
 static void
 hear_peers(struct loop *l)
 {
@@ -273,6 +304,8 @@ next_look(const struct loop *l, uint64_t deadline_ms)
         look = clock_ms() + LIMIT_LOOK_MS;
     else if (!TAILQ_EMPTY(&l->held))
         look = clock_ms() + CLIENT_LOOK_MS;
+    if (l->queued_ms && l->queued_ms < look)
+        look = l->queued_ms;
     return look < deadline_ms ? look : deadline_ms;
 }
 
@@ -324,6 +357,7 @@ loop_turn(struct loop *l, uint64_t deadline_ms)
     /* The interrupt of a cut may have come with those answers. */
     if (n == 0 || gate_is_cut(l->gate))
         give_up_hung(l);
+    recall_queued(l);
     push_to_peer(l); /* while the session is certain to be open */
     hear_peers(l);
     retry_held(l);

@@ -181,6 +181,7 @@ block_async_give(struct block *b, struct block_request *r)
     if (!b->io->has_submitter && block_thread(b, run_submitter) < 0)
         return -EAGAIN;
     b->io->has_submitter = true;
+    r->io.queued = true;
     block_list_enqueue(&b->io->capped, r);
     b->io->has_capped = true;
     pthread_cond_signal(&b->io->submitter_wanted);

@@ -804,6 +804,20 @@ unsent_locked(struct block_queue *q, struct lun_io *list)
     }
 }
 
+bool
+block_recall(void *opaque, struct lun_io *io)
+{
+    struct block_queue *q = opaque;
+    struct block_request *r = block_request(io);
+
+    SCOPED_LOCK(&q->lock);
+    if (r->where != BLOCK_WORKER || !block_worker_take_back(q->b, q, r))
+        return false;
+    unsent_locked(q, io);
+    r->where = BLOCK_OWNER;
+    return true;
+}
+
 void
 block_abandon(void *opaque, struct lun_io *io)
 {

@@ -112,6 +112,8 @@ join_trims(struct block *b, const struct block_request **lowest, uint64_t most,
                 (precedes || next->io.offset == r->io.offset + count) &&
                 count + next->io.count <= most;
 
+            if (joins)
+                next->io.queued = false;
             block_list_add(joins ? joined : &kept, next);
             count += joins ? next->io.count : 0;
             if (joins && precedes)
@@ -220,13 +222,16 @@ work(void *opaque)
         struct block_request *r =
             block_list_take(bulk ? &b->io->bulk : &b->io->waiting);
 
+        r->io.queued = false;
         b->io->bulk_busy |= bulk;
         pthread_mutex_unlock(&b->io->worker_lock);
         again = bulk ? take_turn(b, r) : serve(b, r, &reader);
         pthread_mutex_lock(&b->io->worker_lock);
         b->io->bulk_busy &= !bulk;
-        if (again)
+        if (again) {
+            r->io.queued = r->done == 0;
             block_list_add(&b->io->bulk, r);
+        }
     }
     b->io->workers--;
     pthread_mutex_unlock(&b->io->worker_lock);
@@ -258,6 +263,7 @@ block_worker_give(struct block *b, struct block_request *r)
     provided = bulk && (b->io->bulk_busy || b->io->bulk.first);
     if (!provided && !provide_worker_locked(b))
         return -EAGAIN;
+    r->io.queued = r->done == 0;
     block_list_enqueue(bulk ? &b->io->bulk : &b->io->waiting, r);
     return 0;
 }

@@ -56,6 +56,7 @@ void block_submit(void *q, struct lun_io *io);
 size_t block_reap(void *q, struct lun_io **ios, size_t max,
                   uint64_t deadline_ms);
 void block_abandon(void *q, struct lun_io *io);
+bool block_recall(void *q, struct lun_io *io);
 int block_extents(void *b, uint64_t offset, uint64_t count,
                   struct lun_extent *extents, size_t max, uint64_t deadline_ms);
 

@@ -34,6 +34,8 @@ check "gone's fence is repeated if the fencer's own disks go offline" \
     abort_ms=40000 story='cut:2/1@2+32 vanish:2@6.7+4.6 unplug:1@8.1+10'
 check "settled waits for a write that has just begun" \
     holds '!stale' seeds=20 think_ms=2000 bulk=no story='hang:1+2 kill-vm:1'
+check "a killed VM's writes that wait for room in a busy device are dropped" \
+    holds '!stale && !failovers' seeds=8 think_ms=500 story='burst:1@0.5+12 kill-vm:1@4'
 
 site=(seeds=3 connections=1 noop_s=2 polling_s=1 selector=round-robin)
 check "gone repeats a fence that meets a port in transition" \
