@@ -18,7 +18,8 @@ lab_enter "$@"
 LAB_REGION=1
 LAB_LUN_CONFIG+=$'\nreconnect = no' # or detour would prevent the chain
 CHAIN=5 # so many resets
-SITE=(hosts=3 paths=2 noop_s=5 polling_s=1 aborts=answered reconnect=no seeds=8
+SITE=(hosts=3 paths=2 noop_s=5 polling_s=1 aborts=answered reconnect=no seeds=32
+    depth=1 think_ms=50 # as the load below
     "fast_io_fail_s=$LAB_FAST_IO_FAIL" "selector=$KERNEL_SELECTOR")
 SLACK_MS=1500 # beyond a factor of 1.5
 
