@@ -40,6 +40,7 @@ struct loop {
     struct requests held, paused, local, settling, done;
     uint64_t paused_ms;      /* the next look at paused */
     uint64_t queued_ms;      /* the next look at local's queued writes; or 0 */
+    bool has_written;        /* since the last such look */
     int queue_fd;            /* for loop_poll; -1: that is not used */
     bool unsent;             /* something was submitted since lun_reap */
     unsigned at_peer;        /* requests; they keep session open */
@@ -112,10 +113,12 @@ peer_answered(struct link_call *call, int error, bool sent)
         lun_queue_interrupt(l->queue);
 }
 
+/* A write may be queued only after lun_submit, when a full device refuses it. */
 static void
-watch_if_queued(struct loop *l, const struct attempt *a)
+watch_write(struct loop *l)
 {
-    if (l->queued_ms == 0 && attempt_is_queued(a))
+    l->has_written = true;
+    if (l->queued_ms == 0)
         l->queued_ms = clock_ms() + QUEUED_LOOK_MS;
 }
 
@@ -135,7 +138,8 @@ advance(struct loop *l, struct loop_request *r)
         TAILQ_INSERT_TAIL(&l->local, r, entry);
         a->io->opaque = r;
         lun_submit(l->queue, a->io);
-        watch_if_queued(l, a);
+        if (a->rq.writes)
+            watch_write(l);
         l->unsent = true;
         break;
     case ATTEMPT_PEER:
@@ -222,20 +226,22 @@ static void
 recall_queued(struct loop *l)
 {
     struct requests local = TAILQ_HEAD_INITIALIZER(local);
+    bool look_again = l->has_written;
     struct loop_request *r;
 
     if (l->queued_ms == 0 || clock_ms() < l->queued_ms)
         return;
-    l->queued_ms = 0;
     TAILQ_CONCAT(&local, &l->local, entry);
     while ((r = take_first(&local))) {
         if (attempt_recall(&r->attempt, QUEUED_LOOK_MS)) {
             advance(l, r);
         } else {
             TAILQ_INSERT_TAIL(&l->local, r, entry);
-            watch_if_queued(l, &r->attempt);
+            look_again |= attempt_is_queued(&r->attempt);
         }
     }
+    l->has_written = false;
+    l->queued_ms = look_again ? clock_ms() + QUEUED_LOOK_MS : 0;
 }
 
 static void

@@ -191,6 +191,7 @@ void __wrap_lun_submit(struct lun_queue *q, struct lun_io *io);
 size_t __wrap_lun_reap(struct lun_queue *q, struct lun_io **ios, size_t max,
                        uint64_t deadline_ms);
 void __wrap_lun_abandon(struct lun_io *io);
+bool __wrap_lun_recall(struct lun_io *io);
 struct lun_pieces __wrap_lun_pieces(struct lun *l, enum lun_op op);
 struct flushes *__wrap_lun_flushes(struct lun *l);
 int __wrap_lun_extents(struct lun *l, uint64_t offset, uint64_t count,
@@ -381,6 +382,16 @@ __wrap_lun_abandon(struct lun_io *io)
         io->data = NULL;
     t.ios_out--;
     free_io(io);
+}
+
+bool
+__wrap_lun_recall(struct lun_io *io)
+{
+    if (!io->queued)
+        return false;
+    unlink_io(io->queue, io);
+    lun_tally_end(io);
+    return true;
 }
 
 struct lun_pieces

@@ -490,6 +490,33 @@ test_loop_queued_request_ends_when_its_client_has_gone(void **state)
     assert_int_equal(t.nios, 0);
 }
 
+/* A device that accepts RWF_NOWAIT refuses a write only after lun_submit. */
+static void
+test_loop_write_refused_by_a_full_device_ends_with_its_client(void **state)
+{
+    uint64_t deadline_ms = clock_ms() + 10000;
+
+    (void)state;
+    ROUTES(GATE_LOCAL);
+    ANSWERS({.error = HANGS}, {.error = HANGS}, {.error = HANGS});
+    for (size_t i = 0; i < 3; i++)
+        start(i, LUN_WRITE, i * 4096);
+    loop_queue(loop)->first->queued = true;
+    loop_queue(loop)->first->next->queued = true;
+    sent[0].r.request.client_gone = always_gone;
+    sent[2].r.request.client_gone = always_gone;
+    while (sent[0].answer == NOT_YET && clock_ms() < deadline_ms)
+        loop_turn(loop, deadline_ms);
+    assert_int_equal(sent[0].answer, -ECANCELED);
+    assert_int_equal(sent[1].answer, NOT_YET); /* its client lives */
+    assert_int_equal(sent[2].answer, NOT_YET); /* the device has it */
+    let_come(4096);
+    let_come(8192);
+    turn();
+    assert_int_equal(sent[1].answer, 0);
+    assert_int_equal(t.abandoned, 0);
+}
+
 int
 main(void)
 {
@@ -508,6 +535,7 @@ main(void)
         LOOP(test_loop_sealed_answers_no_error),
         LOOP(test_loop_request_may_be_submitted_from_its_answer),
         LOOP(test_loop_nobody_is_lost_while_routes_change),
+        LOOP(test_loop_write_refused_by_a_full_device_ends_with_its_client),
         cmocka_unit_test_setup_teardown(
             test_loop_abandoned_write_goes_on_with_a_new_buffer, setup_loop,
             teardown_loop),
