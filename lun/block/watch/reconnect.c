@@ -49,6 +49,7 @@ struct reconnect {
     char closed[SYSFS_NAME_MAX]; /* "": it has no turn */
     unsigned closed_port;
     bool was_given_up; /* when the turn began */
+    uint64_t turn_ms;  /* when that was */
     uint64_t closed_ms;
     struct job_call *closing;
 };
@@ -428,6 +429,7 @@ begin_turn(struct reconnect *r, const struct watched *w)
         return;
     }
     r->was_given_up = block_has_given_up(r->b, w->name);
+    r->turn_ms = clock_ms();
     begin_closing(r, w);
 }
 
@@ -468,7 +470,7 @@ tend_turn(struct reconnect *r)
             sysfs_load(w->name).commands > 0)
             dropped_suspect(&w->state, DROPPED_ABORT, clock_ms());
     }
-    if (failed || back || clock_ms() >= r->closed_ms + DROPPED_LIMIT_MS)
+    if (failed || back || clock_ms() >= r->turn_ms + DROPPED_LIMIT_MS)
         end_turn(r);
 }
 
