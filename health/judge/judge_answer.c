@@ -128,7 +128,8 @@ needs_key(const struct picture *p, const char *lun)
 }
 
 static void
-check_registration(struct bench *b, const char *lun, const json_t *status)
+check_registration(struct bench *b, const char *lun, const json_t *status,
+                   bool drained)
 {
     const json_t *r = json_object_get(status, "registration");
     struct check c = {
@@ -150,7 +151,8 @@ check_registration(struct bench *b, const char *lun, const json_t *status)
     else if (field_is(r, "state", "fenced"))
         warn_of(&c, "this host was fenced, or a path lacks its key",
                 "It registers again when its paths work: detourctl paths");
-    else if (!field_is(r, "state", "registered") && needs_key(b->p, lun))
+    else if (!field_is(r, "state", "registered") && !drained &&
+             needs_key(b->p, lun))
         warn_of(&c, "fence = pr, but this host's key is not on the LUN",
                 "If this lasts, the process logs why. Only if the "
                 "array has no reservations, set fence = drain on all hosts.");
@@ -229,13 +231,15 @@ check_orphans(struct bench *b, const char *lun, const json_t *status)
     bench_add(b, &c);
 }
 
+/* drained: it is the status of a proxy that has released its registration. */
 static void
-check_lun_status(struct bench *b, const char *lun, const json_t *status)
+check_lun_status(struct bench *b, const char *lun, const json_t *status,
+                 bool drained)
 {
     check_paths(b, lun, status);
     check_queueing(b, lun, status);
     check_probe(b, lun, status);
-    check_registration(b, lun, status);
+    check_registration(b, lun, status, drained);
     check_reservation(b, lun, status);
     check_orphans(b, lun, status);
     judge_setup_bypass(b, lun, status);
@@ -467,7 +471,7 @@ judge_answer_plugin(struct bench *b, const json_t *answer)
     check_queue(b, lun, json_object_get(answer, "queue"));
     check_errors(b, lun, json_object_get(answer, "errors"));
     check_listeners(b, lun, json_object_get(answer, "lost_sockets"));
-    check_lun_status(b, lun, json_object_get(answer, "lun_status"));
+    check_lun_status(b, lun, json_object_get(answer, "lun_status"), false);
     check_peers(b, lun, json_object_get(answer, "peers"));
     judge_views(b, lun, json_object_get(answer, "lun_status"),
                 json_object_get(answer, "peers"));
@@ -534,7 +538,8 @@ judge_answer_proxy(struct bench *b, const json_t *answer)
                 draining ? "the proxy is draining" : "no reason is given";
         bench_add(b, &c);
         check_starts(b, lun, field_text(one, "start_waits_for"));
-        check_lun_status(b, lun, json_object_get(one, "lun_status"));
+        check_lun_status(b, lun, json_object_get(one, "lun_status"),
+                         field_is(one, "state", "drained"));
         judge_views(b, lun, json_object_get(one, "lun_status"), NULL);
     }
 }

@@ -254,6 +254,20 @@ test_judge_missing_key_is_told_where_one_is_needed(void **state)
 }
 
 static void
+test_judge_drained_proxy_misses_no_key(void **state)
+{
+    (void)state;
+    heard("proxy", 100,
+          "{'process': 'proxy', 'luns': [{'lun': 'vm1', 'state': 'waiting', "
+          "'lun_status': " LUN_STATUS_OF("good", "unregistered") "}]}");
+    expect("proxy", "registration", "warn", "not on the LUN");
+    heard("proxy", 100,
+          "{'process': 'proxy', 'luns': [{'lun': 'vm1', 'state': 'drained', "
+          "'lun_status': " LUN_STATUS_OF("good", "unregistered") "}]}");
+    expect("proxy", "registration", "pass", "");
+}
+
+static void
 test_judge_peer_with_another_lun_is_a_warning(void **state)
 {
     (void)state;
@@ -510,6 +524,7 @@ main(void)
         TEST(test_judge_writes_of_a_process_that_has_ended),
         TEST(test_judge_map_that_queues_is_a_warning),
         TEST(test_judge_missing_key_is_told_where_one_is_needed),
+        TEST(test_judge_drained_proxy_misses_no_key),
         TEST(test_judge_peer_with_another_lun_is_a_warning),
         TEST(test_judge_no_peer_is_a_warning_unless_there_is_no_other_host),
         TEST(test_judge_silent_process_has_one_check_and_it_fails),
