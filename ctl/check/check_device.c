@@ -312,9 +312,10 @@ judge_resets(struct check *k, const struct config_lun *l, const struct found *d)
         check_named(k, "silent-reset",
                     d->resets && !reconnects ? CHECK_WARNING : CHECK_NOTE,
                     l->name, advice,
-                    "%s a LUN RESET, and this target does not answer the "
+                    "%s a LUN RESET, and this target %s answer the "
                     "commands that a fence or reset aborts. %s",
                     d->resets ? "Each fence needs" : "A fence sometimes needs",
+                    aborts == QUIRK_ABORTS_UNKNOWN ? "may not" : "does not",
                     cost_of_drops(reconnects, aborts));
     else if (d->resets)
         check_add(k, CHECK_NOTE, l->name, "",

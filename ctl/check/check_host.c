@@ -153,7 +153,9 @@ check_nbdkit(struct check *k)
     else if (major < NBDKIT_MAJOR ||
              (major == NBDKIT_MAJOR && minor < NBDKIT_MINOR))
         check_add(
-            k, CHECK_NOTE, "nbdkit", "Upgrade to nbdkit 1.34 or later.",
+            k, CHECK_NOTE, "nbdkit",
+            "Upgrade to nbdkit 1.34 or later, if clients use nbdkit's own "
+            "socket (LUN.nbd).",
             "version %u.%u can abort when a client disconnects with requests "
             "in flight. The plugin's other VMs then pause until it restarts.",
             major, minor);
