@@ -112,6 +112,11 @@ check_local_disks(struct check *k)
                     "The root file system is on the SAN (%s). When the paths "
                     "fail, QEMU and detour can hang on it.",
                     system);
+    if (san_is_in_memory(k->sysroot, k->config->statedir))
+        check_add(k, CHECK_NOTE, "statedir", "Keep statedir on a local disk.",
+                  "%s is in memory. After a crash, this host would not know "
+                  "which writes to fence, so a stale write is possible.",
+                  k->config->statedir);
 }
 
 void

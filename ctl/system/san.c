@@ -50,7 +50,16 @@ resolve(const char *directory)
     return text_format("%s/", real ? real : "");
 }
 
-/* The source of the mount that holds path, or "". */
+static const char *
+source_prefix(const char *type)
+{
+    if (strcmp(type, "tmpfs") == 0 || strcmp(type, "ramfs") == 0)
+        return "memory:";
+    return strcmp(type, "zfs") == 0 ? "zfs:" : "";
+}
+
+/* The source of the mount that holds path, or "".  Where the source is no device,
+ * the prefix "zfs:" or "memory:" gives its kind. */
 static char *
 mount_source(const char *root, const char *path)
 {
@@ -69,9 +78,7 @@ mount_source(const char *root, const char *path)
             continue;
         longest = len;
         free(source);
-        source =
-            text_format("%s%s", strcmp(m->mnt_type, "zfs") == 0 ? "zfs:" : "",
-                        m->mnt_fsname);
+        source = text_format("%s%s", source_prefix(m->mnt_type), m->mnt_fsname);
     }
     return source;
 }
@@ -149,4 +156,13 @@ san_disk_under(const char *root, const char *directory)
             return text_format("%s", name);
     }
     return NULL;
+}
+
+bool
+san_is_in_memory(const char *root, const char *directory)
+{
+    TEXT *path = *root ? text_format("%s/", directory) : resolve(directory);
+    TEXT *source = mount_source(root, path);
+
+    return text_starts(source, "memory:");
 }

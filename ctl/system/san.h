@@ -17,6 +17,9 @@ bool san_has_disk(const char *root, const char *name);
  * returns: a new string; NULL if there is none */
 char *san_disk_under(const char *root, const char *directory);
 
+/* san_is_in_memory - is that directory on no disk at all, but on a tmpfs? */
+bool san_is_in_memory(const char *root, const char *directory);
+
 /* Its arguments are the directory and the disk. */
 #define SAN_STATE_RISK                                                         \
     "The state directory %s is on the SAN (%s). A failover must write there, " \

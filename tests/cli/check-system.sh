@@ -281,6 +281,12 @@ mkdir -p "$ROOT/sys/dev/block" && ln -s ../../class/block/sdc "$ROOT/sys/dev/blo
 check "init notes it" grep -q 'is on the SAN' <("$BUILD/detourctl" --config "$DIR/conf" --sysroot "$ROOT" init --dry-run)
 expect "a member of a ZFS pool" '^problem: The state directory .*sdc'
 
+topic='is in memory'
+boots_from ata1/host0 "/dev/sdb / ext4 rw 0 0\nstate $DIR tmpfs rw 0 0"
+expect "the state directory on a tmpfs" '^note: .*stale write'
+boots_from ata1/host0 "/dev/sdb / ext4 rw 0 0\ntmpfs /run tmpfs rw 0 0"
+expect "another directory on one" ""
+
 topic='also carry the SAN'
 install -m 600 /dev/null "$DIR/pem"
 ip link add san0 type veth peer name lan0
