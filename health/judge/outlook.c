@@ -22,8 +22,8 @@ static const struct {
         {"no_route",
          "All paths down for {what}, and no peer has taken over ({obstacle}). "
          "I/O is stalled{stall}.{wait}",
-         "Restore this host's paths (detourctl paths) or a peer (detourctl "
-         "peers)."},
+         "{undrain}Restore this host's paths (detourctl paths) or a peer "
+         "(detourctl peers)."},
     [OUTLOOK_UNSAVED] =
         {"no_route",
          "All paths down for {what}, and this host cannot save its route: "
@@ -251,6 +251,18 @@ restore_peers(const json_t *plugin)
                : "Restore the peers' paths. On each peer, run: detourctl paths";
 }
 
+/* A drain has no cause of its own, but all releases word it alike. */
+static json_t *
+undrain_advice(const json_t *plugin)
+{
+    JSON_EACH(peer, json_object_get(plugin, "peers"))
+        if (strstr(field_text(peer, "reason"), ": draining"))
+            return json_sprintf(
+                "If %s can serve, run there: detourctl undrain. ",
+                field_text(peer, "host"));
+    return json_string("");
+}
+
 /* Why no peer serves this plugin. */
 static json_t *
 obstacle(const json_t *plugin)
@@ -388,6 +400,8 @@ outlook_describe(enum outlook_kind kind, const json_t *plugins,
     json_auto_t *o = facts(plugins, luns);
     char advice[sizeof w->advice];
 
+    json_object_set_new(o, "undrain",
+                        undrain_advice(json_array_get(plugins, 0)));
     add_wait(o, json_object_get(json_array_get(plugins, 0), "route"));
     fill(w->text, sizeof w->text, o, messages[kind].text);
     fill(advice, sizeof advice, o, messages[kind].advice);

@@ -54,6 +54,12 @@ test_outlook_of_vms_that_wait(void **state)
            "All paths down for vmstore, and no peer has taken over (c: not "
            "connected). I/O is stalled (1.5 s). Restore this host's paths "
            "(detourctl paths) or a peer (detourctl peers).");
+    expect("'route': {'phase': 'queueing'}, 'peers': [" GONE ", {'host': 'b', "
+           "'cause': 'refused', 'reason': 'vmstore: draining'}], " LOST,
+           "All paths down for vmstore, and no peer has taken over (c: not "
+           "connected). I/O is stalled. If b can serve, run there: detourctl "
+           "undrain. Restore this host's paths (detourctl paths) or a peer "
+           "(detourctl peers).");
     expect("'route': {'phase': 'queueing'}, 'peers': [" GONE "], 'lun_status': "
            "{'id': null, 'paths': [{'name': '/dev/x', 'error': 'No such "
            "file'}]}",
