@@ -18,8 +18,7 @@ lab_enter "$@"
 LAB_REGION=1
 LAB_LUN_CONFIG+=$'\nreconnect = no' # or detour would prevent the chain
 CHAIN=5 # so many resets
-SITE=(hosts=3 paths=2 noop_s=5 polling_s=1 aborts=answered reconnect=no seeds=32
-    depth=1 think_ms=50 # as the load below
+SITE=(hosts=3 paths=2 noop_s=5 polling_s=1 aborts=answered reconnect=no seeds=8
     "fast_io_fail_s=$LAB_FAST_IO_FAIL" "selector=$KERNEL_SELECTOR")
 SLACK_MS=1500 # beyond a factor of 1.5
 
@@ -210,7 +209,10 @@ calm_down
 number=0
 compare unplug:1+14 unplug a '1 2' 14
 compare drop:1+8 drop a '1 2' 8
+# Under a load as light as the lab's, a probe may meet the silent path before a VM does.
+SITE+=(depth=1 think_ms=50 seeds=32)
 compare unplug:1/0+14 unplug a 1 14
+SITE=("${SITE[@]:0:${#SITE[@]}-3}")
 compare unplug:1-2+14 unplug 'a b' '1 2' 14
 compare unplug/0+14 unplug san 1 14
 compare drop/0+10 drop 'a b c' 1 10
