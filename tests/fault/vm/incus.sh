@@ -25,6 +25,9 @@ SERVER_OPTIONS=(root=none "ubd1=$LAB_DIR/local-disk")
 server_prepare() {
     local image=$LAB_DIR/image
     ln -s /dev/null "$2/etc/systemd/system/detour-check.timer" # saves CPU time
+    # User-Mode Linux 6.12 frees the pages of an io_uring twice when incusd forks.
+    printf '%s\n' '[Service]' SystemCallFilter=~io_uring_setup SystemCallErrorNumber=ENOSYS |
+        install -D -m 644 /dev/stdin "$2/etc/systemd/system/incus.service.d/lab.conf"
     # Incus's database does not work on hostfs.
     mke2fs -qF -t ext4 "$LAB_DIR/local-disk" 512M
     echo '/dev/ubdb /var/lib/incus ext4 x-systemd.device-timeout=600' >>"$2/etc/fstab"
