@@ -186,15 +186,7 @@ dead_or_ready() {
     dead || ghost_ready
 }
 
-# ready - all serve, and the program is the one that will die, or has done so.
-ready() {
-    GHOST_NO=$((GHOST_NO + 1))
-    GHOST_WHY=
-    MORTAL=
-    if [[ $WAY != reborn ]]; then
-        stop "$NAME"
-        mortal_start
-    fi
+all_serve() {
     calm && return
     not_so "not ready: $(
         for h in "${GHOST_PROXIES[@]}"; do
@@ -202,6 +194,20 @@ ready() {
         done
         field plugin-a-vm '.route, .peers, .lun_status.paths'
     )"
+}
+
+# ready - all serve, and the program is the one that will die, or has done so.
+# The plugin must fail back before it is stopped.  Otherwise its successor
+# resumes the redirect, and passes the points of a failover as it starts.
+ready() {
+    GHOST_NO=$((GHOST_NO + 1))
+    GHOST_WHY=
+    MORTAL=
+    all_serve || return
+    [[ $WAY != reborn ]] || return 0
+    stop "$NAME"
+    mortal_start
+    all_serve
 }
 
 # only_b - c does not serve: a has nobody but b.
