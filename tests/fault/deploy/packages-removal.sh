@@ -52,7 +52,8 @@ check "they can be replaced" on "$install"
 check "those that no boot needs can go" on 'apt-get --yes remove detour-health detour-proxmox'
 check "the administrator can overrule the check" on 'DETOUR_FORCE_REMOVAL=yes apt-get --yes remove detour-proxy'
 on 'systemctl --quiet disable detour-plugin@data'
-on 'mount -t tmpfs state /var/lib/detour && touch /var/lib/detour/arrays'
+check "the state directory becomes a mount point" \
+    on 'mount -t tmpfs state /var/lib/detour && touch /var/lib/detour/arrays'
 check "all can go once nothing needs them" on 'apt-get --yes purge detour-tools'
 is "a state directory that is a mount point is emptied" "$(on 'ls -A /var/lib/detour')" ""
 machines_off
