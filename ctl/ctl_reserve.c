@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* detourctl reserve, unreserve and prune.  They talk to the LUN directly; the
- * processes of all hosts see the result within a second. */
+ * processes of all hosts see the result when they next read the keys. */
 #include "ctl/ctl_reserve.h"
 
 #include <errno.h>
@@ -176,6 +176,13 @@ unreserve(struct task *t)
     return CTL_AS_WANTED;
 }
 
+static int
+report_reservation(struct task *t)
+{
+    printf("%s: %s\n", t->opt.name, t->reserved ? "reserved" : "not reserved");
+    return t->reserved ? CTL_NOT_AS_WANTED : CTL_AS_WANTED;
+}
+
 /* The lowest host number above after that has a key of this cluster, but is not
  * one of the LUN's hosts; or 0. */
 static unsigned
@@ -271,6 +278,8 @@ ctl_reserve(struct ctl *c)
 int
 ctl_unreserve(struct ctl *c)
 {
+    if (c->dry_run)
+        return run(c, LUN_RESERVE_MANUAL, report_reservation);
     return run(c, LUN_RESERVE_NEVER, unreserve);
 }
 

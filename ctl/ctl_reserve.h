@@ -13,10 +13,12 @@
  */
 int ctl_reserve(struct ctl *c);
 
-/* ctl_unreserve - remove the reservation of c->lun while detour runs.
+/* ctl_unreserve - remove the reservation of c->lun while detour runs.  With
+ * c->dry_run, only read from the array whether there is one.
  *
  * returns: CTL_AS_WANTED: it is not reserved; CTL_NOT_AS_WANTED: a host does
- *          not have reserve = never, or has no key
+ *          not have reserve = never, or has no key; with c->dry_run: it is
+ *          reserved
  */
 int ctl_unreserve(struct ctl *c);
 

@@ -144,7 +144,7 @@ static const struct command {
     {"reserve", ctl_reserve, 1, 1, FORCE, false,
      .help = {"LUN", "make the LUN's first reservation", "reserve vmstore",
               "for reservations"}},
-    {"unreserve", ctl_unreserve, 1, 1, 0, false,
+    {"unreserve", ctl_unreserve, 1, 1, DRY_RUN, false,
      .help = {"LUN", "remove the LUN's reservation while detour runs",
               "unreserve vmstore", NULL}},
     {"prune", ctl_prune, 1, 1, 0, false,

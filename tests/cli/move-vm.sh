@@ -9,12 +9,13 @@ cd "$(dirname "$0")/../.." || exit 1
 . tests/lib/tap.sh
 PATH=$(realpath "${BUILD:-build}"):$PATH
 dir=$(mktemp -d "${TMPDIR:-/tmp}/move-vm.XXXXXX") || exit 1
-trap 'rm -rf "$dir"' EXIT
+array_pid=
+trap '[[ ! $array_pid ]] || kill "$array_pid"; rm -rf "$dir"' EXIT
 
 # move DEVICE DISK [OPTION...] - the changed lines, for a VM with that disk.
 move() {
     printf '%s\n' '[cluster]' name=c number=1 '[host a]' number=1 address=127.0.0.1 \
-        '[self]' host=a "rundir=$dir" '[lun vmstore]' "device=$1" \
+        '[self]' host=a "rundir=$dir" "statedir=$dir" '[lun vmstore]' "device=$1" \
         "fence=${fence-drain}" "${more-}" >"$dir/conf"
     echo "<node><domain type='test'><name>vm</name><memory>8192</memory>
         <os><type>hvm</type></os><devices>$2<target dev='sda' bus='scsi'/></disk>
@@ -102,6 +103,28 @@ is "which may be named by an address" "$(back queueing local 2001:db8::3)" "0 0"
 is "an unknown name needs all hosts to be local" "$(back local queueing other)" "2 0"
 is "not to a host with another LUN under that name" "$(back local local b 2)" "2 0"
 is "a destination without detour is only a warning" "$(back off local b)" "0 1"
+
+# back_while_pending - with a plugin that has not read the LUN's keys again.
+back_while_pending() {
+    PATH=$dir/pending:$PATH fence="pr" move "iscsi://127.1.200.1/iqn.2026-11.test:san/1" \
+        "$socket" --back
+}
+mkdir "$dir/pending"
+cat >"$dir/pending/detourctl" <<END
+#!/bin/bash
+[[ " \$* " == *" status "* ]] || exec $(command -v detourctl) "\$@"
+echo '{"processes": [{"answer": {"lun_status": {"reservation": {"state": "pending"}}}}]}'
+END
+chmod +x "$dir/pending/detourctl"
+truncate -s 4M "$dir/volume"
+"${BUILD:-build}/tests/tools/array" --control "$dir/array" --target iqn.2026-11.test:san \
+    --port 127.1.200.1:3260 "$dir/volume" 2>"$dir/array.log" &
+array_pid=$!
+check "back to a LUN that is not reserved yet" back_while_pending
+check "the LUN is reserved" detourctl --config "$dir/conf" reserve --force vmstore
+check_fails "not back, although the plugin has not noticed" "is reserved" back_while_pending
+check_fails "and the reservation stays" "vmstore: reserved" \
+    detourctl --config "$dir/conf" unreserve --dry-run vmstore
 
 # A virsh whose migration takes a second to cancel, and gets Ctrl-C with its caller.
 mkdir "$dir/bin"
