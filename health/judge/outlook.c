@@ -3,6 +3,7 @@
 #include "health/judge/outlook.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/link/export.h"
 #include "health/judge/fields.h"
@@ -48,7 +49,7 @@ static const struct {
                         "{look}: detourctl status --long"},
     [OUTLOOK_PATHS_DOWN] =
         {"paths_down",
-         "All paths down for {what} ({since}). I/O is redirected through "
+         "All paths down for {what}{down}. I/O is redirected through "
          "{peers}.",
          OUTLOOK_CHECK_PATHS},
     [OUTLOOK_PATHS_SLOW] =
@@ -220,6 +221,18 @@ largest(const json_t *plugins, const char *part, const char *key, double least)
     return least;
 }
 
+/* The route's age would not do: it restarts at each change of peer. */
+static json_t *
+time_without_paths(const json_t *plugins)
+{
+    double longest = -1;
+
+    JSON_EACH(plugin, plugins)
+        longest =
+            MAX(longest, field_number(judge_verdict(plugin), "since_s", -1));
+    return longest >= 0 ? span(longest, " (", ")") : json_string("");
+}
+
 static json_t *
 serving_peers(const json_t *plugins)
 {
@@ -359,8 +372,8 @@ facts(const json_t *plugins, const json_t *luns)
 
     names_count(luns, "LUNs", what);
     return json_pack(
-        "{s:o, s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:s, s:o, s:s}", "expiry",
-        expiry(plugins), "what", what, "lun",
+        "{s:o, s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:s, s:o, s:s, s:o}",
+        "expiry", expiry(plugins), "what", what, "lun",
         json_string_value(json_array_get(luns, 0)), "since",
         span(largest(plugins, "route", "since_s", 0), "", ""), "hold_down",
         hold_down(plugins), "stall",
@@ -369,7 +382,8 @@ facts(const json_t *plugins, const json_t *luns)
         "restore_peers", restore_peers(first), "path_error",
         json_sprintf("%s: %s", field_text(path, "name"),
                      field_text(path, "error")),
-        "unfenced", field_text(json_object_get(first, "route"), "unfenced"));
+        "unfenced", field_text(json_object_get(first, "route"), "unfenced"),
+        "down", time_without_paths(plugins));
 }
 
 static void

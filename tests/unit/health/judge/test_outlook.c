@@ -106,8 +106,8 @@ test_outlook_of_vms_that_run(void **state)
            "stalls if the local paths fail. Check the peers' proxies and the "
            "network: detourctl peers");
     expect(
-        "'route': {'phase': 'redirected', 'peer': 'b', 'since_s': 190}, " READY
-        ", " LOST,
+        "'route': {'phase': 'redirected', 'peer': 'b', 'since_s': 5}, " READY
+        ", 'lun_status': {'verdict': {'state': 'lost', 'since_s': 190}}",
         "All paths down for vmstore (3 min). I/O is redirected through b. "
         "Check this host's links, its mapping on the array, and that its "
         "initiator name is unique: detourctl paths");
