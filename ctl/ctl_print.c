@@ -200,7 +200,10 @@ static void
 print_link(FILE *f, const json_t *k)
 {
     print_label(f, "  link", field_text(k, "address"));
-    print(f, k, "{state}, round trip {rtt_us} us");
+    print(f, k, "{state}");
+    /* A link without a connection keeps the round trip of its last one. */
+    if (!field_is(k, "state", "connecting") && !field_is(k, "state", "dead"))
+        print(f, k, ", round trip {rtt_us} us");
     print_reason(f, k, "error");
 }
 

@@ -96,7 +96,9 @@ plugin() { # LUN CLIENT PHASE VERDICT
  "queue": {"held": 0, "inflight": 3, "longest_stall_ms": 20},
  "peers": [{"host": "h2", "state": "ready", "reason": "", "load": 0,
             "links": [{"address": "10.0.0.2", "state": "parked", "error": "",
-                       "rtt_us": 250}]}],
+                       "rtt_us": 250},
+                      {"address": "10.0.1.2", "state": "connecting", "error": "",
+                       "rtt_us": 300}]}],
  "lun_status": $(lun_status "$4")}
 EOF
 }
@@ -214,6 +216,7 @@ ok "and the map they are of" \
    says 'map vmstore +queues I/O without a path, read 0.5s ago; multipathd ans'
 ok "peers are shown" says 'peer h2 +ready, load 0$'
 ok "their links are shown" says 'link 10.0.0.2 +parked, round trip 250 us$'
+ok "a lost link has no round trip" says 'link 10.0.1.2 +connecting$'
 ok "suspects are shown" says 'suspects +h3$'
 ok "what is missing is a dash" says 'queued 0 \(oldest - ms\)'
 ok "what is unknown is passed over" silent_on 'surprise'
