@@ -130,6 +130,25 @@ print_matrix(FILE *f, const json_t *hosts, const json_t *rows)
     fprintf(f, "\n");
 }
 
+static void
+print_silent_hosts(FILE *f, const json_t *hosts)
+{
+    bool any = false;
+
+    JSON_EACH(host, hosts) {
+        if (field_true(host, "answers"))
+            continue;
+        fprintf(f, "host %s: %s\n", field_text(host, "host"),
+                field_has(host, "error") ? field_text(host, "error")
+                                         : "no recent response");
+        any = true;
+    }
+    if (any)
+        fprintf(f, "    Check the host's power, network and detour-health. If "
+                   "it is powered off, run detourctl gone HOST before you "
+                   "restart its VMs by hand.\n");
+}
+
 /* Hosts that do not respond have their own line, with the error. */
 static void
 print_causes(FILE *f, const json_t *cluster)
@@ -191,11 +210,7 @@ ctl_cluster_print(FILE *f, json_t *cluster, bool brief)
             field_text(cluster, "cluster"), field_text(cluster, "host"),
             field_text(cluster, "time"));
     print_matrix(f, hosts, rows);
-    JSON_EACH(host, hosts)
-        if (!field_true(host, "answers"))
-            fprintf(f, "host %s: %s\n", field_text(host, "host"),
-                    field_has(host, "error") ? field_text(host, "error")
-                                             : "no recent response");
+    print_silent_hosts(f, hosts);
     JSON_EACH(host, hosts) {
         char names[NAMES_TEXT_MAX];
 
