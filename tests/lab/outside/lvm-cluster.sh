@@ -35,7 +35,7 @@ cluster_files() {
     install -D -t "$root/lab" "$BUILD/tests/tools/ask" && mkdir -p "$etc/iscsi" || return 1
     echo "InitiatorName=${LAB_IQN%:*}:$1" >"$etc/iscsi/initiatorname.iscsi"
     cp "$from/iscsid-recommended.conf" "$etc/iscsi/iscsid.conf"
-    sed "/no_path_retry/d; /^blacklist/a wwid ${SAN_DEVICE##*/}1" \
+    sed "/no_path_retry/d; /fast_io_fail_tmo/d; /^blacklist/a wwid ${SAN_DEVICE##*/}1" \
         "$from/multipath-recommended.conf" >"$etc/multipath.conf"
     printf 'multipaths {\n multipath {\n  wwid %s\n  alias %s\n }\n}\n' \
         "${SAN_DEVICE##*/}0" "$LAB_LUN" >>"$etc/multipath.conf"
