@@ -65,11 +65,19 @@ torn_write() {
     story_stop
 }
 
-# resets - of LUN 1, down a path of b; fails with the first one that does.
+# resets - of LUN 1, down a path of b; fails with the first one that does.  The
+# consoles omit what Linux logs about a reset that times out.
 resets() {
+    local began_ms
+    began_ms=$(now_ms)
     machine_sh b "(set -e /sys/class/scsi_disk/*:1/device/block/*;
         for i in \$(seq $RESETS); do
-            sg_reset --device --no-escalate /dev/\${1##*/}; sleep 0.1; done)"
+            printf '%s ' \$i; sg_reset --device --no-escalate /dev/\${1##*/}; sleep 0.1; done)" &&
+        return
+    echo "after $(($(now_ms) - began_ms)) ms"
+    machine_sh b "dmesg | tail"
+    machine_sh san "dmesg | tail"
+    return 1
 }
 
 story_up
