@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: deploy; needs: ansible-playbook qemu-storage-daemon
-# Two guards of the Ansible role: the names of variables, and the reconnect delay.
+# Guards of the Ansible role: the names of variables, a reservation, and the reconnect delay.
 # tests/fault/deploy/adoption-role.sh runs the whole role.
 #
 # Needs $BUILD with the plugin.
@@ -28,6 +28,31 @@ check_fails "misspelled variables are named" \
     -e detour_reserv=never --limit h1
 check_fails "documented ones pass" 'detour_luns must give' \
     validate 'detour_state: present' -e detour_reserve=never --limit h1
+
+# ---- a reservation that the plugin has not noticed -----------------------------
+
+# This detourctl fails everything else, so that no run gets as far as a change.
+mkdir "$dir/bin"
+cat >"$dir/bin/detourctl" <<'END'
+#!/bin/sh
+case $* in
+'--json status vmstore')
+    echo '{"processes": [{"answer": {"lun_status": {"reservation": {"state": "pending"}}}}]}' ;;
+'--json init --dry-run --undo vmstore') echo '{"next": []}' ;;
+'unreserve --dry-run vmstore') echo 'vmstore: reserved' && exit 1 ;;
+*) exit 2 ;;
+esac
+END
+chmod +x "$dir/bin/detourctl"
+cat >"$dir/stop.yml" <<END
+- hosts: localhost
+  gather_facts: false
+  vars: {detour_uninstall: true, detour_lun: {name: vmstore, settings: {fence: pr}}}
+  tasks: [import_tasks: $PWD/deploy/ansible/roles/detour/tasks/stop_lun.yml]
+END
+PATH=$dir/bin:$PATH HOME=$dir LC_ALL=C.UTF-8 ANSIBLE_REMOTE_TMP=$dir \
+    check_fails "the array is asked before a LUN is stopped" 'vmstore: reserved' \
+    ansible-playbook --check --connection local "$dir/stop.yml"
 
 # ---- the reconnect delay -------------------------------------------------------
 

@@ -43,6 +43,16 @@
         fail_msg: "{{ detour_lun.name }} is not served over local paths. Restore them first."
       when: volumes | length > 0
 
+    # "pending" is as old as the plugin's last reading of the keys.  A host without
+    # paths, or with detourctl 0.4.0, cannot ask the array, and exits with 2.
+    - name: Refuse a reservation that the plugin has not noticed
+      ansible.builtin.command: detourctl unreserve --dry-run {{ detour_lun.name }}
+      register: detour_reservation
+      check_mode: false
+      changed_when: false
+      failed_when: detour_reservation.rc == 1
+      when: "'pending' in states and 'disabled' not in states"
+
     # "disabled" is only the setting.  The command asks the array.
     - name: Remove the reservation if it is still there
       ansible.builtin.command: detourctl unreserve {{ detour_lun.name }}
