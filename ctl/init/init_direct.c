@@ -19,7 +19,9 @@ judge_plugin(struct plan *p, const json_t *status, const char *lun)
                   "I/O errors without detour: wait until detourctl status "
                   "shows local",
                   lun, phase);
-    if (field_is(reservation, "state", "reserved"))
+    /* With reserve = never, only "held" shows what the array still has. */
+    if (field_is(reservation, "state", "reserved") ||
+        field_true(reservation, "held"))
         text_add(p->notes,
                  "LUN %s is reserved, so direct writes can fail. Remove the "
                  "reservation before you move its volumes: see unreserve in "

@@ -343,9 +343,24 @@ refused "moving volumes to paths that are down" 'route is queueing' --undo
 truncate -s 16M "$ROOT/run/detour/disk"
 check "its paths return" route_is local
 is "then the volumes move back" "$(planned '[.next[-1][0], .notes]' --undo)" '["vgchange",[]]'
+kill $! && wait $!
+ip link set lo up
+"$BUILD/tests/tools/array" --control "$DIR/array" --target iqn.2026-11.test:init \
+    --port 127.1.201.1:3260 "$ROOT/run/detour/disk" 2>"$DIR/array.log" &
+array_pid=$!
+sed -i 's,^device *=.*,device = iscsi://127.1.201.1/iqn.2026-11.test:init/1,; s/^fence *=.*/fence = pr/' \
+    "$DIR/plugin.conf"
+check "a LUN is reserved" "$BUILD/detourctl" --config "$DIR/plugin.conf" reserve --force vmstore
+echo 'reserve = never' >>"$DIR/plugin.conf"
+"${LAB_WRAP[@]}" nbdkit --exit-with-parent --unix "$DIR/nbd-never" \
+    "$BUILD/nbdkit-detour-plugin.so" config="$DIR/plugin.conf" \
+    lun=vmstore 2>"$DIR/plugin.log" &
+check "its plugin has reserve = never" route_is local
+check "--undo still warns of that reservation" grep -q 'is reserved' <(planned .notes --undo)
 apply --undo
 check "--undo removes an lvm.conf that init created" test ! -e "$ROOT/etc/lvm/lvm.conf"
 kill $! && wait $!
+kill "$array_pid" && wait "$array_pid"
 
 sysroot_new
 detour_device nbd1000
