@@ -19,7 +19,7 @@ is "the plugin lies where this nbdkit looks" \
 is "each daemon has its unit" \
     "$(for p in nbdkit-plugin-detour detour-proxy detour-health; do
         holds "$p" '/systemd/system/detour-.*\.service$'
-    done | xargs)" "5 1 1"
+    done | xargs)" "6 1 1"
 is "the storage plugin and the AppArmor rule lie where they are read" \
     "$(holds detour-proxmox /usr/share/perl5/PVE/Storage/Custom/DetourPlugin.pm
         holds nbdkit-plugin-detour /etc/apparmor.d/abstractions/libvirt-qemu.d/detour)" $'1\n1'
