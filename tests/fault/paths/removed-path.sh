@@ -45,15 +45,19 @@ scan
 check "the path returns" eventually paths_are "good 2 0"
 check "and is expected again" eventually grep -q '^2 ' "$LAB_DIR/a/state/disk@.paths"
 
-# While udev waits, the removed disks stay in the map.
-in_host a sh -c 'udevadm control --stop-exec-queue; echo offline | tee /sys/block/sd*/device/state' >/dev/null
+# While udev waits, the removed disks stay in the map.  Signals stop and resume it, because
+# the queue of udev 252 can stay stopped after udevadm control --start-exec-queue.
+udevd=$(in_host a pgrep --oldest --exact systemd-udevd) || lab_failed "udev does not run"
+in_host a kill -STOP "$udevd"
+in_host a sh -c 'echo offline | tee /sys/block/sd*/device/state' >/dev/null
 check "both paths fail" eventually paths_are "lost 2 0"
 count=$(grep -c 'good after' "$LAB_DIR/log/plugin-a-vm")
 in_host a sh -c 'echo 1 | tee /sys/block/sd*/device/delete' >/dev/null
 check "their disks are removed" eventually paths_are "lost 0 0"
 is "and neither was logged as good" "$(grep -c 'good after' "$LAB_DIR/log/plugin-a-vm")" "$count"
-in_host a udevadm control --start-exec-queue
-eventually in_host a sh -c '! ls /sys/block/dm-0/slaves | grep .'
+check "the map still lists them" in_host a sh -c 'ls /sys/block/dm-0/slaves | grep .'
+in_host a kill -CONT "$udevd"
+check "multipathd empties the map" eventually in_host a sh -c '! ls /sys/block/dm-0/slaves | grep .'
 check_fails "check says that there is no path" 'cannot be read: no path' \
     in_host a "$BUILD/detourctl" --config "$LAB_DIR/a/detour.conf" check --json
 lab_end
