@@ -59,10 +59,10 @@ debian_with_lvm() {
     machines_with lvm lvm2 multipath-tools open-iscsi && DEBIAN_DISK=$MACHINE_CACHE/disk
 }
 
-# debian_with_libvirt - the same, with libvirt, sshd and Ansible.
+# debian_with_libvirt - the same, with libvirt, sshd, Ansible, and Perl for detour-proxmox.
 debian_with_libvirt() {
     machines_with lvm-libvirt lvm2 multipath-tools open-iscsi libvirt-daemon-system \
-        libvirt-clients qemu-system-x86 openssh-server iproute2 python3 ansible-core &&
+        libvirt-clients qemu-system-x86 openssh-server iproute2 python3 ansible-core perl &&
         DEBIAN_DISK=$MACHINE_CACHE/disk DEBIAN_MEMORY=1024
 }
 
