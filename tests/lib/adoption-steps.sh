@@ -55,7 +55,7 @@ follow() {
         if [[ $line =~ ^([a-z0-9]+)#\ (.*) ]]; then
             typed=$((typed + 1))
             on "${BASH_REMATCH[1]}" "${BASH_REMATCH[2]}" >>"$LAB_DIR/log/typed" ||
-                lab_failed "$line"
+                lab_failed "$line"$'\n'"$(tail -n 30 "$SAID")"
             pass "${line/\#/:}"
         else
             check "it prints: $line" grep -qxF "$line" "$SAID"
