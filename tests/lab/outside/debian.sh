@@ -16,7 +16,7 @@
 
 DEBIAN_DISK=$MACHINE_CACHE/disk
 DEBIAN_MEMORY=512 # MiB
-DEBIAN_OPTIONS=() # more for QEMU
+DEBIAN_CLOCK=     # the time at each boot, for date(1); by default the lab's
 DEBIAN_CABLES=(san1 san2 net1 net2)
 
 # debian_possible - or why not, on standard output.
@@ -122,8 +122,9 @@ END
 
 # debian_on HOST - nobody waits.
 debian_on() {
-    local host=$1 dir=$LAB_DIR/machine-$1 n options=("${DEBIAN_OPTIONS[@]}")
+    local host=$1 dir=$LAB_DIR/machine-$1 n options=()
     [[ $MACHINE_IMAGE ]] || debian_image || return 1
+    [[ ! $DEBIAN_CLOCK ]] || options=(-rtc "base=$(date --utc --date="$DEBIAN_CLOCK" +%FT%T)")
     for n in "${DEBIAN_CABLES[@]}"; do
         options+=(-netdev "tap,id=$n,ifname=$host-$n,script=no,downscript=no"
             -device "virtio-net-pci,netdev=$n,romfile=,mac=$(

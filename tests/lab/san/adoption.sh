@@ -28,7 +28,7 @@ TIMERS=(probe_interval=2s probe_timeout=5s io_timeout=5s slow_window=10s link_ti
 ADMIN=$LAB_DIR/admin
 SAID=$LAB_DIR/said
 # The hosts' slow clocks must not fall behind the one that dates their certificates.
-DEBIAN_OPTIONS=(-rtc "base=$(date --utc --date=tomorrow +%FT%T)")
+DEBIAN_CLOCK=tomorrow
 
 # The administrator's machine is not emulated, and has the real clock.
 on() {
