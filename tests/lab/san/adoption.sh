@@ -3,8 +3,7 @@
 # shellcheck shell=bash disable=SC2034 # what the lab reads
 #
 # Goal: no VM sees an error at any step, and a rebooted host has its volumes on detour
-# again.  It runs once with Proxmox VE's default LVM filter and once with a devices
-# file; LAB_LVM=filter or LAB_LVM=devices chooses one.
+# again.  a has an LVM devices file; b and c have Proxmox VE's default filter.
 #
 # Timeline: libvirt runs a verifying VM on each of three hosts, on a logical volume.
 # Install with Ansible, which moves the volumes; reserve.  b loses its paths and gets
@@ -113,14 +112,13 @@ spoilt() {
     guest_console web1 | grep '^wrong'
 }
 
-# story filter|devices
 story() {
-    local h original
+    local original
     cluster_up host_files
     admin_up
-    for h in "${LAB_HOSTS[@]}"; do
-        "lvm_$1" "$h"
-    done
+    lvm_devices a
+    lvm_filter b
+    lvm_filter c
     original=$(settings)
     each "libvirt starts its VM" "virsh define /root/vm.xml && virsh start \$(virsh list --all --name)"
     expect_volumes "$MULTIPATH" "before detour"
@@ -150,8 +148,6 @@ leave() {
 [[ -e $BUILD/tests/lab/small-vm ]] || skip_all "the small VM is not built"
 trap leave EXIT
 debian_with_libvirt
-for lvm in ${LAB_LVM:-filter devices}; do
-    leave
-    story "$lvm"
-done
+leave
+story
 story_end
