@@ -222,6 +222,8 @@ work(void *opaque)
         struct block_request *r =
             block_list_take(bulk ? &b->io->bulk : &b->io->waiting);
 
+        if (!r) /* The list is never empty here, but gcc 14 would warn. */
+            break;
         r->io.queued = false;
         b->io->bulk_busy |= bulk;
         pthread_mutex_unlock(&b->io->worker_lock);
