@@ -30,6 +30,19 @@ path_set_carry(struct path_set *seen, const struct path_set *before,
     return news;
 }
 
+bool
+path_set_is_steady(const struct path_set *now, const struct path_set *before,
+                   uint64_t since_ms)
+{
+    for (const struct lun_path *p = now->paths; p < now->paths + now->n; p++) {
+        const struct lun_path *old = path_set_find(before, p->name);
+
+        if (!old || old->state != p->state || old->since_ms >= since_ms)
+            return false;
+    }
+    return now->n == before->n;
+}
+
 unsigned
 path_set_good(const struct path_set *s)
 {

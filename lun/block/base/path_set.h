@@ -29,6 +29,11 @@ const struct lun_path *path_set_find(const struct path_set *s,
 bool path_set_carry(struct path_set *seen, const struct path_set *before,
                     uint64_t now_ms);
 
+/* path_set_is_steady - does now have the paths of before, each in the state that
+ * it had before since_ms? */
+bool path_set_is_steady(const struct path_set *now,
+                        const struct path_set *before, uint64_t since_ms);
+
 /* path_set_good - how many are LUN_PATH_GOOD. */
 unsigned path_set_good(const struct path_set *s);
 

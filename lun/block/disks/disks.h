@@ -36,6 +36,10 @@ void block_paths_gather(const struct device *d, const struct lun_path *whole,
                         const struct dm_map *map,
                         const struct multipathd_map *daemon,
                         struct path_set *seen);
+/* block_controllers_changed - may a path of the NVMe namespace d have failed,
+ * returned or gone since sent_ms, a time of clock_real_ms?  No lock. */
+bool block_controllers_changed(struct block *b, const struct device *d,
+                               uint64_t sent_ms);
 size_t block_get_paths(void *b, struct lun_path *paths, size_t max);
 /* block_slaves_has - is the name in the list? */
 bool block_slaves_has(const struct block_slaves *s, const char *name);

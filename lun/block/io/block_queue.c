@@ -346,19 +346,34 @@ give_locked(struct block_request *r,
     return err;
 }
 
-/* dm-multipath may have repeated a slow write: lun/block/io/path_fence.h.  One that
- * was abandoned counts too, because its end lets newer writes pass.
+/* A SCSI path is blocked before its writes go to another path.  NVMe repeats a
+ * failed controller's writes at once, however recent they are. */
+static bool
+may_be_repeated(const struct block_request *r, int error)
+{
+    const struct device *d = r->q->device;
+
+    if (error == -EBADE && d && d->nvme)
+        return true;
+    return clock_real_ms() >= r->sent_ms + PATH_FENCE_SLOW_MS;
+}
+
+/* Linux may have repeated the write: lun/block/io/path_fence.h.  One that was
+ * abandoned counts too, because its end lets newer writes pass.
  *
  * returns: true if r comes back later, by block_queue_returned */
 static bool
 hold_locked(struct block_request *r, int error)
 {
     if (!r->sent_ms || (error != -EBADE && !r->q->b->wants_path_fence) ||
-        clock_real_ms() < r->sent_ms + PATH_FENCE_SLOW_MS ||
+        !may_be_repeated(r, error) ||
         lun_error_class(error) == LUN_CLASS_PATH || !rule_kept(RULE_PATH_FENCE))
         return false;
     r->io.error = error;
-    return give_locked(r, path_fence_give) == 0;
+    if (give_locked(r, path_fence_give) == 0)
+        return true;
+    r->has_copy = error == -EBADE; /* nothing can check the paths */
+    return false;
 }
 
 /* Does a kernel thread carry out this request of the ring? */

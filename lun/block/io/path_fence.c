@@ -12,6 +12,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "lun/block/disks/disks.h"
 #include "lun/block/io/io_impl.h"
 #include "lun/block/key/key.h"
 #include "lun/disk/kept.h"
@@ -112,6 +113,15 @@ fence_failed_paths(struct block *b, uint64_t deadline_ms)
     return err;
 }
 
+/* The key's table has no NVMe controllers, because they all share one key. */
+static bool
+has_lost_path(struct block *b, const struct block_request *r)
+{
+    if (r->device->nvme)
+        return block_controllers_changed(b, r->device, r->sent_ms);
+    return key_owner_has_lost_path(b->key, r->sent_ms);
+}
+
 /* A write that has conflicted is sent again by us, so it cannot pass unfenced.  The
  * fence that has taken its key may not have completed. */
 static void
@@ -119,8 +129,7 @@ release(struct block *b, struct block_list *held, int fence_error)
 {
     for (struct block_request *r; (r = block_list_take(held));) {
         r->has_copy =
-            r->io.error == -EBADE &&
-            (fence_error || key_owner_has_lost_path(b->key, r->sent_ms));
+            r->io.error == -EBADE && (fence_error || has_lost_path(b, r));
         r->sent_ms = 0; /* it is held only once */
         block_queue_returned(r, r->io.error);
     }

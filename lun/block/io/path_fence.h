@@ -4,7 +4,8 @@
  * dm-multipath repeats a failed path's write on another path, and the array may
  * still hold the first copy.  So a write that was slow completes only after the
  * key's owner has fenced the failed paths (lun/block/machine/machine_paths.c), or
- * has taken too long.  A slow write that conflicts comes here with any setting. */
+ * has taken too long.  A slow write that conflicts comes here with any setting.
+ * On NVMe a fast one does too. */
 #ifndef DETOUR_LUN_BLOCK_PATH_FENCE_H
 #define DETOUR_LUN_BLOCK_PATH_FENCE_H
 
@@ -14,7 +15,7 @@
 
 #include "lun/lun.h"
 
-/* Transports give a path up after a second or more. */
+/* SCSI transports give a path up after a second or more. */
 #define PATH_FENCE_SLOW_MS 500
 /* How long a write waits for the fence; longer if reading the keys is slow. */
 #define PATH_FENCE_WAIT_MS      2500

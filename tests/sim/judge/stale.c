@@ -113,13 +113,14 @@ is_of_fenced_host(const struct task *t)
 }
 
 /* The write has gone on to another controller, as with the control.  Its plugin has
- * asked for no fence, and so cannot know of this abort. */
+ * asked for no fence, and so cannot know of this abort.  After a conflict it must
+ * ask, unless it sends the write through the same host again. */
 static bool
 met_foreign_fence(const struct task *t, const struct host *newer)
 {
     uint64_t asked = plugin_of(t)->chose_a_peer;
 
-    if (t->error == EBADE)
+    if (t->error == EBADE && t->resent)
         return asked < t->command.began || asked > t->returned;
     return asked < t->command.began && newer == t->path->host;
 }

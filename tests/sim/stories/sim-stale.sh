@@ -29,6 +29,11 @@ site=("${HASTY[@]}" think_ms=500 abort_ms=15000)
 check "a write that conflicts after a peer's fence has failed counts as unfinished" \
     holds 'wait < 12' "${site[@]}" seeds=10 hosts=2 connections=1 failback_s=2 pr_order=serial \
     preempt=partial story='redirect:2+15 cut:1/1@1.5+8'
+check "so does one that a fenced NVMe peer has repeated on another controller" \
+    holds 'failovers >= 1' "${site[@]}" seeds=20 transport=nvme bulk=no story='redirect:1+20 cut:2/1@1.5+15'
+check "however recently it was sent" \
+    holds 'failovers >= 1' "${site[@]}" seeds=40 transport=nvme bulk=no think_ms=1000 depth=1 \
+    story='redirect:1+12 cut:2/1@1.5+8'
 check "a host does not resume during a slow abort that it has not asked for" \
     holds 'wait < 12' "${site[@]}" seeds=12 bulk=no path_fence=yes story='unplug:1+2 cut:2/1@1.5+8.4'
 check "a rebooted host learns that its peer is still fencing its old key" \
