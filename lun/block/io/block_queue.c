@@ -353,7 +353,7 @@ may_be_repeated(const struct block_request *r, int error)
 {
     const struct device *d = r->q->device;
 
-    if (error == -EBADE && d && d->nvme)
+    if (error == -EBADE && (!d || d->nvme))
         return true;
     return clock_real_ms() >= r->sent_ms + PATH_FENCE_SLOW_MS;
 }
