@@ -246,12 +246,28 @@ take_answers(struct round *r, size_t i, const struct query *queries, size_t n)
     }
 }
 
+/* asked_ms: when the answers were asked for */
+static void
+note_heartbeats(const struct round *r, struct gone_view *v, uint64_t asked_ms)
+{
+    for (size_t i = 0; i < v->ntargets; i++) {
+        struct gone_target *t = &v->targets[i];
+        uint64_t *heard_ms = &r->f->heard_ms[t->host - r->g->config->hosts];
+
+        if (!*heard_ms && gone_fence_has_heard(v, i))
+            *heard_ms = clock_ms();
+        if (*heard_ms && *heard_ms < asked_ms)
+            t->first_heard_s = (double)(asked_ms - *heard_ms) / 1000;
+    }
+}
+
 static void
 look_once(struct round *r)
 {
     const struct config *c = r->g->config;
     FREED struct query *queries = text_array(c->nhosts, sizeof *queries);
-    double after_s = (double)(clock_ms() - r->f->began_ms) / 1000;
+    uint64_t asked_ms = clock_ms();
+    double after_s = (double)(asked_ms - r->f->began_ms) / 1000;
     uint64_t since_ms = r->f->incomplete_ms ? r->f->incomplete_ms : clock_ms();
     size_t n = 0;
 
@@ -269,6 +285,7 @@ look_once(struct round *r)
             r->f->incomplete_ms = since_ms;
         v->incomplete_s = (double)(clock_ms() - since_ms) / 1000;
         v->after_s = after_s;
+        note_heartbeats(r, v, asked_ms);
         r->tasks[i].decision = gone_fence_decide(v);
     }
     for (size_t i = 0; i < n; i++)

@@ -16,6 +16,8 @@ struct ctl_fence {
     uint64_t
         since_ms[CONFIG_HOSTS_MAX];     /* a target in each round since; or 0 */
     uint64_t runs_ms[CONFIG_HOSTS_MAX]; /* its plugins were first heard; or 0 */
+    /* A look first showed a heartbeat from after the question; or 0. */
+    uint64_t heard_ms[CONFIG_HOSTS_MAX];
     bool
         fencing[CONFIG_HOSTS_MAX]; /* its fence was running in the last round */
 };

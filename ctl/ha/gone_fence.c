@@ -104,10 +104,22 @@ enum need {
     NEED_FENCE,
 };
 
-static enum need
-unless_heard(const struct gone_view *v, const struct facts *f)
+/* One heartbeat after the question can be a dead host's last, which the network has
+ * delayed.  It takes a later one, or the host's refusal of our connection. */
+static bool
+is_alive(const struct gone_view *v, const struct gone_target *t,
+         const struct facts *f)
 {
-    if (f->heard_s <= v->after_s)
+    if (t->port_closed)
+        return f->heard_s <= v->after_s;
+    return f->heard_s < t->first_heard_s;
+}
+
+static enum need
+unless_heard(const struct gone_view *v, const struct gone_target *t,
+             const struct facts *f)
+{
+    if (is_alive(v, t, f))
         return NEED_NONE;
     return f->heard_s < v->quiet_s ? NEED_UNCLEAR : NEED_FENCE;
 }
@@ -123,12 +135,12 @@ need_of(const struct gone_view *v, const struct gone_target *t,
         t->cause == GONE_REFUSES || (t->cause == GONE_SILENT && !f->heard_here);
 
     if (may_be_well && !t->blocks && v->ntargets == 1 && isinf(fence_s))
-        return unless_heard(v, f);
+        return unless_heard(v, t, f);
     if (isinf(fence_s) || (t->cause == GONE_OFF && f->key))
         return NEED_FENCE;
     if (t->cause == GONE_STUCK)
         return t->idle_s < fence_s ? NEED_FENCE : NEED_NONE;
-    return f->heard_s < fence_s ? unless_heard(v, f) : NEED_NONE;
+    return f->heard_s < fence_s ? unless_heard(v, t, f) : NEED_NONE;
 }
 
 /* Is there a sign that writes have outlived the target's key? */
@@ -251,6 +263,12 @@ may_be_booting(const struct gone_view *v, size_t fencer, size_t target)
            v->targets[target].runs_s < GONE_PATIENCE_S;
 }
 
+bool
+gone_fence_has_heard(const struct gone_view *v, size_t target)
+{
+    return facts_of(v, choose_fencer(v), target).heard_s <= v->after_s;
+}
+
 struct gone_decision
 gone_fence_decide(const struct gone_view *v)
 {
@@ -280,8 +298,7 @@ gone_fence_decide(const struct gone_view *v)
         if ((d.step == GONE_SPARED || d.step == GONE_NOTHING) &&
             may_be_booting(v, d.fencer, d.spared)) {
             d.step = GONE_STARTING;
-            d.plugins_run =
-                facts_of(v, d.fencer, d.spared).heard_s <= v->after_s;
+            d.plugins_run = gone_fence_has_heard(v, d.spared);
         }
     }
     return d;

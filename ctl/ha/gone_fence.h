@@ -64,6 +64,8 @@ struct gone_target {
     double seen_s;    /* how long the command has seen it so */
     double runs_s;    /* since a decision first had plugins_run; or 0 */
     double idle_s;    /* GONE_STUCK: since it last had a session */
+    /* Since a look first had gone_fence_has_heard; or 0. */
+    double first_heard_s;
 };
 
 /* What is known about one LUN. */
@@ -108,6 +110,9 @@ struct gone_decision {
     bool keyless;     /* GONE_ORDER: as in export_name */
     const char *why;  /* GONE_FAILED; lent from the answers */
 };
+
+/* gone_fence_has_heard - has a heartbeat of that target arrived since the question? */
+bool gone_fence_has_heard(const struct gone_view *v, size_t target);
 
 /* gone_fence_decide - the next step for one LUN. */
 struct gone_decision gone_fence_decide(const struct gone_view *v);

@@ -45,6 +45,8 @@ check "gone knows of a plugin's unfinished abort" \
     story='redirect:3+2 cut:1@1.3+20 death:1@1.5+20 drain:2+4'
 check "gone waits for a dead host's write that the network has delayed" \
     holds '!stale && others < 0.2' "${site[@]}" seeds=6 bulk=no story='unplug:1+12 crawl:1@2+8 vanish:1@2.4+20'
+check "and fences a dead host whose last heartbeat the network has delayed" \
+    holds '!stale && fences >= 1' seeds=20 think_ms=500 bulk=no story='cut:2+16 crawl:2@0.3+2.5 vanish:2@0.7+19'
 check "a slow round does not shorten the wait for a booting host's proxy" \
     holds '!stale' seeds=24 plugins=2 think_ms=500 connections=1 failback_s=2 noop_s=5 fast_io_fail_s=2 \
     polling_s=1 cache=yes pr_order=exclusive \

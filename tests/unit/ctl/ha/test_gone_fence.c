@@ -203,6 +203,7 @@ test_host_that_returned_and_died_is_fenced_again(void **state)
 {
     (void)state;
     fence(0, "done", 100);
+    v.targets[0].first_heard_s = 2;
     knows(1, "heard_s", json_real(1));
     assert_step(GONE_FENCED);
     knows(1, "heard_s", json_real(5));
@@ -225,6 +226,7 @@ test_live_host_whose_proxy_is_stopped_is_spared(void **state)
 {
     (void)state;
     v.targets[0].cause = GONE_REFUSES;
+    v.targets[0].port_closed = true;
     knows(1, "heard_s", json_real(1));
     assert_step(GONE_NOTHING);
     v.targets[0].blocks = true;
@@ -294,9 +296,23 @@ test_host_that_only_others_hear_is_spared(void **state)
 {
     (void)state;
     v.targets[0].seen_s = 7;
+    v.targets[0].first_heard_s = 2;
     knows(1, "heard_s", json_real(1));
     assert_step(GONE_NOTHING);
     knows(1, "heard_s", json_real(8));
+    assert_step(GONE_ORDER);
+}
+
+static void
+test_one_late_heartbeat_spares_no_silent_host(void **state)
+{
+    (void)state;
+    knows(1, "heard_s", json_real(1));
+    assert_true(gone_fence_has_heard(&v, 0));
+    assert_step(GONE_WATCH);
+    v.after_s = v.targets[0].seen_s = 11;
+    v.targets[0].first_heard_s = 8;
+    knows(1, "heard_s", json_real(9));
     assert_step(GONE_ORDER);
 }
 
@@ -333,6 +349,7 @@ test_old_fence_counts_if_the_other_host_was_off_or_lives(void **state)
     knows(0, "off", json_true());
     assert_step(GONE_FENCED);
     knows(0, "off", json_false());
+    v.targets[0].first_heard_s = 2;
     knows(1, "heard_s", json_real(1));
     assert_step(GONE_FENCED);
 }
@@ -378,6 +395,7 @@ main(void)
         T(test_second_asker_waits_for_the_running_fence),
         T(test_fence_on_another_lun_does_not_count),
         T(test_host_that_only_others_hear_is_spared),
+        T(test_one_late_heartbeat_spares_no_silent_host),
         T(test_old_fence_does_not_cover_what_a_silent_peer_carries),
         T(test_old_fence_counts_if_the_other_host_was_off_or_lives),
         T(test_missing_answer_decides_nothing_for_a_while),
