@@ -6,6 +6,11 @@
 
 #define MEMORY_MS 60000 /* of a slow request */
 
+/* A stall of this length nearly uses up the least grace.  It is remembered for as
+ * long as failovers may take to bring the same load back to this host. */
+#define LONG_STALL_MS   4000
+#define STALL_MEMORY_MS 300000
+
 /* So many requests a second fill a disk's queue before it is first read. */
 #define BRISK_RATE     100
 #define RATE_WINDOW_MS UINT64_C(500)
@@ -56,6 +61,24 @@ shows_life(const struct busy *b, const struct busy_sample *s, uint64_t now_ms)
     return is_within(sign_ms, b->timeout_ms + b->timeout_ms / 3, now_ms);
 }
 
+/* The slow commands may be another process's, or a fence may have aborted them.
+ * A stall counts once it is over, or it would prolong its own grace. */
+static void
+measure_stall(struct busy *b, const struct busy_sample *s, uint64_t now_ms)
+{
+    bool is_full = shows_life(b, s, now_ms) &&
+                   is_within(s->life.crowded_ms, b->timeout_ms, now_ms);
+
+    if (b->stall_began_ms && (!is_full || s->life.worked_ms != b->worked_ms)) {
+        if (now_ms >= b->stall_began_ms + LONG_STALL_MS)
+            b->long_stall_ms = now_ms;
+        b->stall_began_ms = 0;
+    }
+    if (is_full && !b->stall_began_ms)
+        b->stall_began_ms = now_ms;
+    b->worked_ms = s->life.worked_ms;
+}
+
 unsigned
 busy_step(struct busy *b, const struct busy_sample *s, uint64_t now_ms)
 {
@@ -63,11 +86,14 @@ busy_step(struct busy *b, const struct busy_sample *s, uint64_t now_ms)
 
     measure_slowest(b, s, now_ms);
     measure_rate(b, s, now_ms);
+    measure_stall(b, s, now_ms);
     if (!shows_life(b, s, now_ms))
         return 0;
-    bound_ms = MAX(BUSY_LEAST_MS, 2 * b->slowest_ms);
+    bound_ms = MIN(MAX(BUSY_LEAST_MS, 2 * b->slowest_ms), BUSY_MOST_MS);
+    if (is_within(b->long_stall_ms, STALL_MEMORY_MS, now_ms))
+        bound_ms = BUSY_MOST_MS;
     if (is_within(s->life.crowded_ms, bound_ms, now_ms) &&
         is_within(s->life.worked_ms, bound_ms, now_ms))
         return BUSY_MOST_MS;
-    return (unsigned)MIN(bound_ms, BUSY_MOST_MS);
+    return (unsigned)bound_ms;
 }

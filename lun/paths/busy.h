@@ -6,6 +6,8 @@
  *   completed I/O, been refused by the      BUSY_LEAST_MS, or twice the slowest
  *   array, or had no room for a probe       request of the last minute
  *   ... and its queue is full but moves     BUSY_MOST_MS
+ *   ... and a full queue has stalled for    BUSY_MOST_MS
+ *       seconds in the last five minutes
  *   ... but the usual load has filled it    no longer than usual
  *
  * A brisk load fills the queue of a silent path before the first probe.  A full
@@ -32,6 +34,10 @@ struct busy {
     /* private */
     uint64_t oldest_ms;
     uint64_t slowest_ms, slowest_at_ms;
+    uint64_t worked_ms; /* of the last sample */
+    uint64_t
+        stall_began_ms;     /* a full queue has completed nothing since; or 0 */
+    uint64_t long_stall_ms; /* when the last long one ended */
     uint64_t prompt, counted_ms;
     uint64_t brisk_ms; /* when the load last was */
 };

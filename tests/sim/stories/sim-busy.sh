@@ -21,6 +21,9 @@ for san in initiator=iscsi initiator=fc transport=nvme; do
         holds 'failovers == 1 && wait < 2.2' $san hosts=2 think_ms=1000 failback_s=1 slow_ms=200 \
         since_ms=2500 story='burst:1+3 stall:1@2.5+6'
 done
+check "so do those that fill shallow queues, on an array that drops aborted commands" \
+    holds 'wait < 2 * control' think_ms=500 plugins=2 failback_s=2 slow_ms=7000 queue_depth=4 \
+    aborts=silent story=burst:1@0.2+12
 check "a host with one path sits a burst out too" holds "$STAYS" paths=1 story=burst:1
 check "so does a LUN whose session another LUN has filled" \
     holds "$STAYS" luns=2 window=32 story=burst:1%2
