@@ -76,6 +76,35 @@ update_line(json_t *lines, const struct config_lun *l,
     json_object_update_new(line, text_need(changes));
 }
 
+static json_t *
+changes(const struct task *task, const struct gone_target *t,
+        const json_t *line)
+{
+    const struct gone_decision *d = &task->decision;
+    TEXT *failure = NULL;
+
+    if (d->step == GONE_FENCED)
+        return json_pack("{s:b, s:b, s:b, s:n, s:n}", "clear", 1, "fenced", 1,
+                         "stale", 0, "reason", "advice");
+    if (d->step != GONE_FAILED)
+        return json_pack("{s:b, s:s, s:s}", "clear", 0, "reason",
+                         t->blocks ? field_text(line, "reason")
+                                   : "the array may still hold its writes",
+                         "advice",
+                         d->step == GONE_SPACED  ? SPACED
+                         : d->step == GONE_ALONE ? ALONE
+                         : d->step == GONE_STARTING
+                             ? STARTING
+                             : "wait until it is fenced");
+    failure = text_format("%s cannot fence it (%s)",
+                          task->lun->hosts[d->fencer]->name, d->why);
+    if (t->blocks)
+        return json_pack("{s:s++}", "reason", field_text(line, "reason"),
+                         ", and ", failure);
+    return json_pack("{s:s+}", "warning", failure,
+                     ": the array may still hold its last writes");
+}
+
 /* ---- whom ---------------------------------------------------------------- */
 
 static void
@@ -155,6 +184,16 @@ add_task(struct round *r, const struct config_lun *l)
     r->n++;
 }
 
+static void
+drop_target(struct round *r, size_t i, size_t at)
+{
+    struct gone_view *v = &r->tasks[i].view;
+    struct export_name *name = &r->names[i];
+
+    v->targets[at] = v->targets[--v->ntargets];
+    memmove(name->fence[at], name->fence[--name->nfence], EXPORT_WORD_MAX);
+}
+
 /* Leaves a spared host out of a fence that other targets may still need.
  * returns: whether there was one, so that the answers no longer fit */
 static bool
@@ -162,7 +201,6 @@ drop_spared(struct round *r, size_t i)
 {
     struct task *task = &r->tasks[i];
     struct gone_view *v = &task->view;
-    struct export_name *name = &r->names[i];
     size_t at = task->decision.spared;
 
     if (task->decision.step != GONE_SPARED)
@@ -173,9 +211,32 @@ drop_spared(struct round *r, size_t i)
     task->decision.step = GONE_NOTHING;
     if (v->ntargets == 1)
         return false;
-    v->targets[at] = v->targets[--v->ntargets];
-    memmove(name->fence[at], name->fence[--name->nfence], EXPORT_WORD_MAX);
+    drop_target(r, i, at);
     return true;
+}
+
+/* A proxy cannot fence its own host.  If no other proxy can, it must still fence the
+ * other targets.
+ * returns: as drop_spared */
+static bool
+drop_fencer(struct round *r, size_t i)
+{
+    const struct task *task = &r->tasks[i];
+    const struct gone_view *v = &task->view;
+
+    if (task->decision.step != GONE_FAILED || v->ntargets == 1)
+        return false;
+    for (size_t at = 0; at < v->ntargets; at++) {
+        const struct gone_target *t = &v->targets[at];
+
+        if (t->host != task->lun->hosts[task->decision.fencer])
+            continue;
+        update_line(r->lines, task->lun, t->host,
+                    changes(task, t, find_line(r->lines, task->lun, t->host)));
+        drop_target(r, i, at);
+        return true;
+    }
+    return false;
 }
 
 static void
@@ -299,7 +360,7 @@ look(struct round *r)
         look_once(r);
         again = false;
         for (size_t i = 0; i < r->n; i++)
-            again |= drop_spared(r, i);
+            again |= drop_spared(r, i) || drop_fencer(r, i);
     }
 }
 
@@ -357,35 +418,6 @@ run_tasks(struct round *r)
 }
 
 /* ---- the result ---------------------------------------------------------- */
-
-static json_t *
-changes(const struct task *task, const struct gone_target *t,
-        const json_t *line)
-{
-    const struct gone_decision *d = &task->decision;
-    TEXT *failure = NULL;
-
-    if (d->step == GONE_FENCED)
-        return json_pack("{s:b, s:b, s:b, s:n, s:n}", "clear", 1, "fenced", 1,
-                         "stale", 0, "reason", "advice");
-    if (d->step != GONE_FAILED)
-        return json_pack("{s:b, s:s, s:s}", "clear", 0, "reason",
-                         t->blocks ? field_text(line, "reason")
-                                   : "the array may still hold its writes",
-                         "advice",
-                         d->step == GONE_SPACED  ? SPACED
-                         : d->step == GONE_ALONE ? ALONE
-                         : d->step == GONE_STARTING
-                             ? STARTING
-                             : "wait until it is fenced");
-    failure = text_format("%s cannot fence it (%s)",
-                          task->lun->hosts[d->fencer]->name, d->why);
-    if (t->blocks)
-        return json_pack("{s:s++}", "reason", field_text(line, "reason"),
-                         ", and ", failure);
-    return json_pack("{s:s+}", "warning", failure,
-                     ": the array may still hold its last writes");
-}
 
 /* returns: how many lines now wait for the fence */
 static size_t

@@ -55,6 +55,9 @@ check "gone is not clear because the only fencer stops during the question" \
     holds '!stale' seeds=6 hosts=2 plugins=2 think_ms=300 bulk=no path_fence=yes failback_s=2 \
     "${HASTY[@]}" io_uring=no pr_ms=20 abort_ms=15000 \
     story='cut:2/0@2.661+32 cut:2/1@2.661+7.185 stop-proxy:1@11.655+3.67 death:2@3.868+7.83'
+check "the only survivor fences a dead host, although it cannot fence its own old key" \
+    holds '!stale && fences >= 1' seeds=3 hosts=2 think_ms=200 bulk=no "${HASTY[@]}" abort_ms=400000 \
+    story='cut:1/1+55 reboot:1@1+5 cut:2@44+30 death:2@44.5+30'
 
 site=(seeds=5 bulk=no 'story=redirect:1+40 hang:2@2+40 lease:1@2.3+50')
 check "a peer has a dead client's write fenced" holds '!stale && others < 0.2' "${site[@]}"
