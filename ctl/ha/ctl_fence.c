@@ -215,28 +215,30 @@ drop_spared(struct round *r, size_t i)
     return true;
 }
 
-/* A proxy cannot fence its own host.  If no other proxy can, it must still fence the
- * other targets.
+/* A proxy refuses a request that names its own host.  If all proxies refuse, the
+ * hosts that answer are left out, so that one of them can fence the others.
  * returns: as drop_spared */
 static bool
-drop_fencer(struct round *r, size_t i)
+drop_stuck(struct round *r, size_t i)
 {
     const struct task *task = &r->tasks[i];
     const struct gone_view *v = &task->view;
+    size_t stuck = 0;
 
-    if (task->decision.step != GONE_FAILED || v->ntargets == 1)
+    for (size_t at = 0; at < v->ntargets; at++)
+        stuck += v->targets[at].cause == GONE_STUCK;
+    if (!task->decision.refused || stuck == 0 || stuck == v->ntargets)
         return false;
-    for (size_t at = 0; at < v->ntargets; at++) {
+    for (size_t at = v->ntargets; at-- > 0;) {
         const struct gone_target *t = &v->targets[at];
 
-        if (t->host != task->lun->hosts[task->decision.fencer])
+        if (t->cause != GONE_STUCK)
             continue;
         update_line(r->lines, task->lun, t->host,
                     changes(task, t, find_line(r->lines, task->lun, t->host)));
         drop_target(r, i, at);
-        return true;
     }
-    return false;
+    return true;
 }
 
 static void
@@ -360,7 +362,7 @@ look(struct round *r)
         look_once(r);
         again = false;
         for (size_t i = 0; i < r->n; i++)
-            again |= drop_spared(r, i) || drop_fencer(r, i);
+            again |= drop_spared(r, i) || drop_stuck(r, i);
     }
 }
 

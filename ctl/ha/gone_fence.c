@@ -288,6 +288,7 @@ gone_fence_decide(const struct gone_view *v)
     } else if (field_has(answer, "unable")) {
         d.step = GONE_FAILED;
         d.why = field_text(answer, "unable");
+        d.refused = true;
     } else if (fence_is(answer, "failed")) {
         d.step = GONE_FAILED;
         d.why = field_text(json_object_get(answer, "fence"), "error");

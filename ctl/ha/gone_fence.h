@@ -108,6 +108,7 @@ struct gone_decision {
     size_t spared;    /* GONE_SPARED, GONE_STARTING: that target */
     bool plugins_run; /* GONE_STARTING: they have been heard */
     bool keyless;     /* GONE_ORDER: as in export_name */
+    bool refused;     /* GONE_FAILED: no proxy accepts the request */
     const char *why;  /* GONE_FAILED; lent from the answers */
 };
 

@@ -58,6 +58,11 @@ check "gone is not clear because the only fencer stops during the question" \
 check "the only survivor fences a dead host, although it cannot fence its own old key" \
     holds '!stale && fences >= 1' seeds=3 hosts=2 think_ms=200 bulk=no "${HASTY[@]}" abort_ms=400000 \
     story='cut:1/1+55 reboot:1@1+5 cut:2@44+30 death:2@44.5+30'
+check "also beside a drained host" \
+    holds '!stale' seeds=3 think_ms=200 bulk=no "${HASTY[@]}" abort_ms=400000 \
+    story='drain:1+90 cut:2/1+55 reboot:2@1+5 cut:3@44+30 death:3@44.5+30'
+check "a VM's start fences no host if all have booted before the SAN" \
+    holds 'fences == 0' think_ms=1000 bulk=no story='cut@10+80 reboot@11+5 start-vm:1@60'
 
 site=(seeds=5 bulk=no 'story=redirect:1+40 hang:2@2+40 lease:1@2.3+50')
 check "a peer has a dead client's write fenced" holds '!stale && others < 0.2' "${site[@]}"
