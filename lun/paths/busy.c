@@ -7,7 +7,8 @@
 #define MEMORY_MS 60000 /* of a slow request */
 
 /* A stall of this length nearly uses up the least grace.  It is remembered for as
- * long as failovers may take to bring the same load back to this host. */
+ * long as failovers may take to bring the same load back to this host.  One such
+ * stall may have been a fault, so only a second one raises the grace. */
 #define LONG_STALL_MS   4000
 #define STALL_MEMORY_MS 300000
 
@@ -70,8 +71,11 @@ measure_stall(struct busy *b, const struct busy_sample *s, uint64_t now_ms)
                    is_within(s->life.crowded_ms, b->timeout_ms, now_ms);
 
     if (b->stall_began_ms && (!is_full || s->life.worked_ms != b->worked_ms)) {
-        if (now_ms >= b->stall_began_ms + LONG_STALL_MS)
+        if (now_ms >= b->stall_began_ms + LONG_STALL_MS) {
+            b->stalls_recur =
+                is_within(b->long_stall_ms, STALL_MEMORY_MS, now_ms);
             b->long_stall_ms = now_ms;
+        }
         b->stall_began_ms = 0;
     }
     if (is_full && !b->stall_began_ms)
@@ -90,7 +94,7 @@ busy_step(struct busy *b, const struct busy_sample *s, uint64_t now_ms)
     if (!shows_life(b, s, now_ms))
         return 0;
     bound_ms = MIN(MAX(BUSY_LEAST_MS, 2 * b->slowest_ms), BUSY_MOST_MS);
-    if (is_within(b->long_stall_ms, STALL_MEMORY_MS, now_ms))
+    if (b->stalls_recur && is_within(b->long_stall_ms, STALL_MEMORY_MS, now_ms))
         bound_ms = BUSY_MOST_MS;
     if (is_within(s->life.crowded_ms, bound_ms, now_ms) &&
         is_within(s->life.worked_ms, bound_ms, now_ms))

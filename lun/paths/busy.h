@@ -7,7 +7,7 @@
  *   array, or had no room for a probe       request of the last minute
  *   ... and its queue is full but moves     BUSY_MOST_MS
  *   ... and a full queue has stalled for    BUSY_MOST_MS
- *       seconds in the last five minutes
+ *       seconds, twice within five minutes
  *   ... but the usual load has filled it    no longer than usual
  *
  * A brisk load fills the queue of a silent path before the first probe.  A full
@@ -38,6 +38,7 @@ struct busy {
     uint64_t
         stall_began_ms;     /* a full queue has completed nothing since; or 0 */
     uint64_t long_stall_ms; /* when the last long one ended */
+    bool stalls_recur;      /* that one had followed another */
     uint64_t prompt, counted_ms;
     uint64_t brisk_ms; /* when the load last was */
 };

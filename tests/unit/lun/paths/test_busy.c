@@ -74,7 +74,7 @@ grace_when_full(struct busy *b, struct busy_sample *s, uint64_t now_ms)
 }
 
 static void
-test_a_long_stall_raises_the_next_grace_for_five_minutes(void **state)
+test_two_long_stalls_raise_the_grace_for_five_minutes(void **state)
 {
     struct busy b = {.timeout_ms = 750};
     struct busy_sample s = {0};
@@ -83,12 +83,15 @@ test_a_long_stall_raises_the_next_grace_for_five_minutes(void **state)
     grace_when_full(&b, &s, 1000);
     assert_int_equal(grace_when_full(&b, &s, 6000), 5000);
     assert_int_equal(busy_step(&b, &s, 7000), 0);
-    assert_int_equal(grace_when_held(&b, &s, 306000), 20000);
-    assert_int_equal(grace_when_held(&b, &s, 307000), 5000);
+    grace_when_full(&b, &s, 21000);
+    assert_int_equal(grace_when_full(&b, &s, 26000), 5000);
+    assert_int_equal(busy_step(&b, &s, 27000), 0);
+    assert_int_equal(grace_when_held(&b, &s, 326000), 20000);
+    assert_int_equal(grace_when_held(&b, &s, 327000), 5000);
 }
 
 static void
-test_a_short_stall_does_not(void **state)
+test_short_stalls_do_not(void **state)
 {
     struct busy b = {.timeout_ms = 750};
     struct busy_sample s = {0};
@@ -96,6 +99,8 @@ test_a_short_stall_does_not(void **state)
     (void)state;
     grace_when_full(&b, &s, 1000);
     busy_step(&b, &s, 3000);
+    grace_when_full(&b, &s, 5000);
+    busy_step(&b, &s, 7000);
     assert_int_equal(grace_when_held(&b, &s, 9000), 5000);
 }
 
@@ -120,9 +125,8 @@ main(void)
         cmocka_unit_test(test_a_slow_request_raises_the_grace_for_a_minute),
         cmocka_unit_test(test_an_abandoned_request_does_not),
         cmocka_unit_test(test_a_full_queue_gets_the_most_while_it_moves),
-        cmocka_unit_test(
-            test_a_long_stall_raises_the_next_grace_for_five_minutes),
-        cmocka_unit_test(test_a_short_stall_does_not),
+        cmocka_unit_test(test_two_long_stalls_raise_the_grace_for_five_minutes),
+        cmocka_unit_test(test_short_stalls_do_not),
         cmocka_unit_test(test_after_a_brisk_load_a_full_queue_needs_an_answer),
     };
 
