@@ -85,7 +85,8 @@ ifneq ($(SANITIZE),)
 # At -O1 with the thread sanitizer, gcc 12.2 miscompiles better_locked() in
 # lun/iscsi/iscsi_route.c: it drops one of two bit tests that are compared.
 OPT      := $(if $(findstring thread,$(SANITIZE)),-O2,-O1) -g -fno-omit-frame-pointer
-HARDEN   := -fsanitize=$(SANITIZE) -fno-sanitize-recover=undefined
+HARDEN   := -fsanitize=$(SANITIZE) -fno-sanitize-recover=undefined \
+            $(if $(findstring thread,$(SANITIZE)),-include tests/lib/tsan.h)
 endif
 
 # Libraries by what uses them; pkg-config finds them.
