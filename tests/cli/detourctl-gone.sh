@@ -138,8 +138,9 @@ has "$of_h2"
 known 1
 start_wait
 # A shell starts its jobs with SIGINT ignored: one that comes too early is lost.
+# Even earlier, it would make the forked shell run this script's EXIT trap.
 broken_off() {
-    kill -INT $waiter
+    [[ ! /proc/$waiter/exe -ef $BUILD/detourctl ]] || kill -INT $waiter
     grep -q '^not clear' "$dir/waited"
 }
 check "a wait that is broken off tells what it knows" eventually broken_off
