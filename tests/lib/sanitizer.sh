@@ -10,8 +10,10 @@ sanitizer_wrap() {
     # Under a sanitizer glibc's locale lock is out of balance at exit, and
     # p11-kit's destructor waits for it for ever (nbdkit's own nbd plugin does
     # too).  The commands of --run get no runtime.  GCC 12's thread sanitizer does
-    # not know pthread_rwlock_clockwrlock.
+    # not know pthread_rwlock_clockwrlock.  It also loses a signal that arrives while
+    # it sets up a thread's first blocking call, so the main thread polls early.
     gcc -shared -fPIC -x c -o "$LAB_DIR/locale.so" - <<'EOF'
+#include <poll.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <time.h>
@@ -26,6 +28,7 @@ int pthread_rwlock_clockwrlock(pthread_rwlock_t *l, clockid_t c, const struct ti
     return pthread_rwlock_timedwrlock(l, &(struct timespec){ns / 1000000000, ns % 1000000000});
 }
 __attribute__((constructor)) static void alone(void) { unsetenv("LD_PRELOAD"); }
+__attribute__((constructor)) static void poll_early(void) { poll(NULL, 0, 0); }
 EOF
     case $SANITIZE in
     *address*)
