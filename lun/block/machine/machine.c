@@ -327,7 +327,10 @@ void
 key_machine_status(const struct key_machine *m, struct lun_status *st)
 {
     st->spoiled = m->debt.causes & KEY_OWES_OLD_KEY;
-    st->registration = st->spoiled ? LUN_UNREGISTERED : m->registration;
+    st->registration = m->registration;
+    /* LUN_FENCED must show: an idle process has no other cause to free the lock. */
+    if (st->spoiled && m->registration == LUN_REGISTERED)
+        st->registration = LUN_UNREGISTERED;
     st->registration_no = m->no;
     st->key = m->key;
     st->replacing = !st->spoiled && key_stands(&m->listing, m->key);

@@ -58,5 +58,8 @@ check "and 16 hosts do not queue for new keys" \
 check "a path that multipath has given up delays no new key" \
     holds 'excess < 5 && new_keys >= 3' "${site[@]}" seeds=1 \
     'story=drop/0+15 lose/0@10+60 drop/1@30+8 forget@32'
+check "a plugin without VMs replaces a key that it loses during a path fence" \
+    holds 'new_keys >= 3' "${site[@]}" seeds=8 "${HASTY[@]}" hosts=2 think_ms=300 bulk=no \
+    path_fence=yes abort_ms=15000 'story=cut:1/1+30 migrate:1@10 forget@12'
 
 tap_end
