@@ -29,6 +29,7 @@
 #define ALONE                                                                  \
     "no other host responds: restore this host's network, or name the "        \
     "hosts that are powered off in detourctl gone"
+#define REBOOTED "it has restarted without fencing its old keys, and "
 #define STARTING "a host may be booting: wait for its proxy to start"
 #define SPARED                                                                 \
     "it does not respond and was not fenced, because it may be running VMs: "  \
@@ -101,6 +102,11 @@ changes(const struct task *task, const struct gone_target *t,
     if (t->blocks)
         return json_pack("{s:s++}", "reason", field_text(line, "reason"),
                          ", and ", failure);
+    /* Before its boot, it may have carried writes for the VM that is to start. */
+    if (t->cause == GONE_STUCK && !d->refused)
+        return json_pack("{s:b, s:s+, s:s}", "clear", 0, "reason", REBOOTED,
+                         failure, "advice",
+                         "wait, or restore that peer's paths");
     return json_pack("{s:s+}", "warning", failure,
                      ": the array may still hold its last writes");
 }

@@ -250,8 +250,7 @@ is_unused(const json_t *share)
            json_is_false(json_object_get(share, "inherited"));
 }
 
-/* Such a host is then treated like a dead one: it is fenced, but an array that
- * refuses that blocks no start. */
+/* Another host then fences it.  The result decides whether VMs may start. */
 static bool
 is_overdue(const json_t *share)
 {

@@ -61,6 +61,9 @@ check "the only survivor fences a dead host, although it cannot fence its own ol
 check "also beside a drained host" \
     holds '!stale' seeds=3 think_ms=200 bulk=no "${HASTY[@]}" abort_ms=400000 \
     story='drain:1+90 cut:2/1+55 reboot:2@1+5 cut:3@44+30 death:3@44.5+30'
+check "gone waits for a rebooted peer whose fence fails, because it has carried the dead host's writes" \
+    holds '!stale' seeds=8 think_ms=200 bulk=no "${HASTY[@]}" abort_ms=120000 \
+    story='redirect:3+40 cut:1/1@2+65 cut:1/0@2+5.5 death:3@3.3+100 reboot:1@7.5+5'
 check "a VM's start fences no host if all have booted before the SAN" \
     holds 'fences == 0' think_ms=1000 bulk=no story='cut@10+80 reboot@11+5 start-vm:1@60'
 
