@@ -21,6 +21,7 @@ struct exchange {
     char method[8], path[64];
     json_t *body, *reply;
     unsigned status;
+    bool abandoned; /* libmicrohttpd then closes the connection unread */
 };
 
 static struct control *controls;
@@ -57,7 +58,9 @@ answer(void *arg)
     struct control *c = x->control;
 
     lock_take(&c->lock);
-    x->status = c->handler(c->opaque, x->method, x->path, x->body, &x->reply);
+    if (!x->abandoned)
+        x->status =
+            c->handler(c->opaque, x->method, x->path, x->body, &x->reply);
     lock_drop(&c->lock);
     wake(x);
     return NULL;
@@ -95,9 +98,11 @@ ask(struct ctl_call *call, uint64_t until)
     snprintf(x->path, sizeof x->path, "%s", call->path ?: "/status");
     spawn(c->process, answer, x);
     until = MAX(until, now + 50 * MS); /* the real calls run side by side */
-    while (!x->status)
-        if (!wait_on(x, until))
+    while (!x->status) {
+        x->abandoned = !wait_on(x, until);
+        if (x->abandoned)
             return "no answer";
+    }
     call->status = x->status;
     call->reply = x->reply ?: json_object();
     return x->status == 200

@@ -32,6 +32,7 @@ static struct {
     char dir[64], path[96];
     struct control *c;
     atomic_uint calls;
+    atomic_bool stalled; /* the handler does not return */
     size_t reply_bytes; /* of /big */
 } t;
 
@@ -76,6 +77,8 @@ handle(void *opaque, const char *method, const char *path, const json_t *body,
 
     assert_ptr_equal(opaque, &t);
     atomic_fetch_add(&t.calls, 1);
+    while (atomic_load(&t.stalled))
+        usleep(1000);
     if (!strcmp(path, "/empty"))
         return 200;
     if (!strcmp(path, "/conflict")) {
@@ -524,6 +527,28 @@ test_control_answers_a_half_closed_client(void **state)
     close(fd);
 }
 
+/* It could otherwise undo a command that was sent after its timeout. */
+static void
+test_control_drops_a_waiting_command_whose_client_has_gone(void **state)
+{
+    static const char post[] =
+        "POST /empty HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n";
+    int first = dial(), gone;
+
+    (void)state;
+    atomic_store(&t.stalled, true);
+    say(first, post, strlen(post));
+    eventually(atomic_load(&t.calls) == 1);
+    gone = dial();
+    say(gone, post, strlen(post));
+    close(gone);
+    atomic_store(&t.stalled, false);
+    assert_int_equal(ask("POST", "/empty", "", 0, NULL), 200);
+    assert_int_equal(ask("POST", "/empty", "", 0, NULL), 200);
+    assert_int_equal(atomic_load(&t.calls), 3);
+    close(first);
+}
+
 static void
 test_control_survives_a_client_gone_amid_its_answer(void **state)
 {
@@ -822,6 +847,7 @@ main(void)
         TEST(test_control_refuses_an_endless_header),
         TEST(test_control_cuts_slow_clients_after_10_s),
         TEST(test_control_answers_a_half_closed_client),
+        TEST(test_control_drops_a_waiting_command_whose_client_has_gone),
         TEST(test_control_survives_a_client_gone_amid_its_answer),
         TEST(test_control_answers_while_others_do_not_read),
         TEST(test_control_answers_100_clients_at_once),
