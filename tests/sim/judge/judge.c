@@ -222,6 +222,13 @@ has_recovered(bool must)
     return no_host_has(waiting_of, must) && status_passes(must);
 }
 
+/* A burst can leave minutes of queued writes, with plain multipath too. */
+static bool
+recovery_is_overdue(uint64_t story_ended)
+{
+    return now > MAX(story_ended, control_burst_ended) + RECOVERY_LIMIT;
+}
+
 static void *
 limit_story(void *unused UNUSED)
 {
@@ -257,6 +264,6 @@ judge_run(void *unused UNUSED)
     do
         sleep_for(SECOND + (now - ended) / 16);
     while (!(judge_ignores & BIT(STUCK) && now > ended + QUIET) &&
-           !has_recovered(now > ended + RECOVERY_LIMIT));
+           !has_recovered(recovery_is_overdue(ended)));
     finish();
 }

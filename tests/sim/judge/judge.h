@@ -139,6 +139,8 @@ void control_overwrites(const struct host *h);
 
 /* control_burst - as vm_burst. */
 void control_burst(struct host *h, uint64_t until);
+/* When the last write of any such burst has completed; or 0. */
+extern uint64_t control_burst_ended;
 
 /* control_disturb - detour closes this connection, which the control shares.
  * The new login does not count as a wait of plain multipath. */

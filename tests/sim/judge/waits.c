@@ -8,7 +8,7 @@
 #define TICK          (100 * MS)
 #define CONTROL_DEPTH 8
 
-uint64_t waits_since_ms;
+uint64_t waits_since_ms, control_burst_ended;
 
 static struct control_host {
     const struct process *kernel;
@@ -97,6 +97,7 @@ write_slowly(void *unused)
 
         multipath_execute(h, &c);
         waits_note(h, CONTROL, c.began);
+        control_burst_ended = now;
     } while (now < controls[h->index].burst_until);
     return unused;
 }
