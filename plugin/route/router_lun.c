@@ -49,10 +49,11 @@ void
 router_weigh_protection(struct router *r, const struct lun_status *st)
 {
     size_t n = peers_count(r->peers), protected_peers = 0;
-    struct protection_sample s = {.local = st->view.access,
-                                  .writes_at_peer =
-                                      r->route.served_by != ROUTE_SELF &&
-                                      !r->want.readonly};
+    bool at_peer =
+        r->route.served_by != ROUTE_SELF || r->route.phase == ROUTE_OPENING;
+    struct protection_sample s = {
+        .local = st->view.access,
+        .writes_at_peer = at_peer && !r->want.readonly};
 
     for (size_t i = 0; i < n; i++) {
         const struct route_peer *p = &r->shown_peers[i];

@@ -21,7 +21,7 @@ struct protection {
 
 struct protection_sample {
     enum view_access local;
-    bool writes_at_peer; /* the last route was a peer, and VMs may write */
+    bool writes_at_peer; /* the last or next route is one, and VMs may write */
     bool a_peer_can_write;
     bool all_peers_protected;
 };

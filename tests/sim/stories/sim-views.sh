@@ -26,6 +26,9 @@ check "and beside a standby path, through a transition" \
 protected='redirect:1+4 protect@1+2 rescan:1@2 calm+20'
 check "a host does not fail back to a read-only device" \
     holds 'failovers == 1 && fences == 0 && wait < 0.5' "${site[@]}" story="$protected"
+check "also if that device appears while the peer is opened" \
+    holds 'failovers >= 1' seeds=20 think_ms=100 failback_s=2 initiator=fc abort_ms=15000 \
+    story='unplug:2+13 reboot:2@1+1 protect@13+2.5 calm@13+15'
 check "nor does its next plugin" \
     holds 'fences == 0 && wait < 2' "${site[@]}" story="$protected stop-plugin:1@10"
 check "it waits for its only peer's restart" \
