@@ -17,7 +17,8 @@ static struct restart {
     uint64_t died, time;
     uint64_t fenced;                   /* last before the restart, or 0 */
     uint64_t warned_of, without_proxy; /* sets of hosts */
-    uint64_t keyless;                  /* likewise */
+    uint64_t keyless, with_paths;      /* likewise */
+    bool unreserved;
 } * restarts;
 
 static uint64_t
@@ -53,7 +54,11 @@ judge_restart(const struct vm *old, enum fault_kind cause)
     EACH_HOST(h) {
         if (!keys_of(h->paths, old->volume->lun))
             r->keyless |= h->bit;
+        EACH_PATH(p, h) {
+            r->with_paths |= p->state == PATH_RUNNING ? h->bit : 0;
+        }
     }
+    r->unreserved = !reservations[old->volume->lun].type;
     restarts = r;
     if (BIT(cause) & POWER_FAULTS & ~BIT(REBOOT))
         control_overwrites(r->from);
@@ -169,6 +174,27 @@ owes_own_abort(const struct task *t)
            judge_last(h, t->command.lun, WROTE) > h->booted;
 }
 
+/* The peer continues on another controller, and cannot fence itself.  Only the dead
+ * client would have had it fenced. */
+static bool
+is_on_peers_lost_controller(const struct restart *r, const struct task *t)
+{
+    return site.transport == NVME && !task_is_connected(t) && t->returned &&
+           t->returned < r->time && (r->with_paths & t->path->host->bit);
+}
+
+/* No process has seen the reservation vanish, so that can look like a release. */
+static bool
+was_unreserved_unnoticed(const struct restart *r, const struct task *t)
+{
+    EACH_HOST(h) {
+        if (!story_count(POWER_FAULTS, h->bit, t->command.began))
+            return false;
+    }
+    return r->unreserved && (r->warned_of & t->path->host->bit) &&
+           story_count(BIT(FORGET), ANY_HOST, t->command.began);
+}
+
 static enum allowance
 allowance_of(const struct restart *r, const struct task *t)
 {
@@ -178,6 +204,10 @@ allowance_of(const struct restart *r, const struct task *t)
         return outlasts_lease(r, t) ? ALLOW_EARLY_START : NOT_ALLOWED;
     if (r->cause != DEATH && r->cause != VANISH)
         return NOT_ALLOWED;
+    if (was_unreserved_unnoticed(r, t))
+        return ALLOW_UNRESERVED;
+    if (h != r->from && is_on_peers_lost_controller(r, t))
+        return ALLOW_NVME_OWN;
     if (h != r->from)
         return was_spared(r, h) ? ALLOW_EARLY_START : NOT_ALLOWED;
     if (owes_own_abort(t))

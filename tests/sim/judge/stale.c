@@ -16,6 +16,12 @@ needs_fence(int error)
     return error == EIO || error == ENOLINK || error == EBADE;
 }
 
+static const struct service *
+plugin_of(const struct task *t)
+{
+    return vms[t->command.stamp.volume - volumes]->plugin;
+}
+
 void
 judge_returned(struct host *h, const struct command *c, int error)
 {
@@ -40,14 +46,10 @@ judge_returned(struct host *h, const struct command *c, int error)
                    memcmp(t->command.stamp.versions, c->stamp.versions,
                           sizeof c->stamp.versions) == 0) {
             t->resent |= t->returned && t->path->host == h;
+            t->never_left |=
+                t->resent && plugin_of(t)->chose_a_peer < t->command.began;
             t->abandoned |= !t->returned && t->path->host != h;
         }
-}
-
-static const struct service *
-plugin_of(const struct task *t)
-{
-    return vms[t->command.stamp.volume - volumes]->plugin;
 }
 
 void
@@ -120,6 +122,8 @@ met_foreign_fence(const struct task *t, const struct host *newer)
 {
     uint64_t asked = plugin_of(t)->chose_a_peer;
 
+    if (t->never_left)
+        return true;
     if (t->error == EBADE && t->resent)
         return asked < t->command.began || asked > t->returned;
     return asked < t->command.began && newer == t->path->host;

@@ -29,6 +29,7 @@ struct task {
     int error;
     bool abandoned;    /* another host had completed the same write by then */
     bool resent;       /* its own host has since completed the same write */
+    bool never_left;   /* and its plugin had chosen no peer until then */
     bool asker_exited; /* its plugin, before any answer about the abort */
 };
 
