@@ -14,7 +14,8 @@ restart(const struct vm *old, struct host *h, enum fault_kind cause)
              h->plugins + (old->plugin - old->plugin->host->plugins));
 }
 
-/* With the dead host back, gone --any may see only one unreachable host. */
+/* With the dead host back, gone --any may see only one unreachable host.
+ * A killed proxy's successors exit for as long as its writes hang. */
 static void
 note_absent_proxies(unsigned lun)
 {
@@ -22,7 +23,10 @@ note_absent_proxies(unsigned lun)
                                                : PROXY_FAULTS;
 
     EACH_HOST(h) {
-        if (story_count(kinds, h->bit, now - ROUND))
+        bool cannot_start = h->proxy.exited > MAX(h->booted, now - ROUND) &&
+                            story_count(BIT(KILL_PROXY), h->bit, h->booted);
+
+        if (cannot_start || story_count(kinds, h->bit, now - ROUND))
             judge_note(h, lun, RAN_WITHOUT_PROXY);
     }
 }
