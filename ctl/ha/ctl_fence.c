@@ -102,11 +102,10 @@ changes(const struct task *task, const struct gone_target *t,
     if (t->blocks)
         return json_pack("{s:s++}", "reason", field_text(line, "reason"),
                          ", and ", failure);
-    /* Before its boot, it may have carried writes for the VM that is to start. */
-    if (t->cause == GONE_STUCK && !d->refused)
+    if (t->rebooted && !d->refused)
         return json_pack("{s:b, s:s+, s:s}", "clear", 0, "reason", REBOOTED,
                          failure, "advice",
-                         "wait, or restore that peer's paths");
+                         "wait up to 5 minutes, or restore that peer's paths");
     return json_pack("{s:s+}", "warning", failure,
                      ": the array may still hold its last writes");
 }

@@ -47,6 +47,8 @@
 #define REASON_MAX 512
 /* A host that has rebooted gets this long to fence its old keys itself. */
 #define OWN_FENCE_S 30
+/* And starts wait this long if no other host succeeds.  On NVMe that can be final. */
+#define FAILED_FENCE_S 300
 
 enum advice {
     NO_ADVICE,
@@ -432,6 +434,8 @@ gone_target_of(const struct gone *g, const struct gone_word *w, const char *lun,
         .cause = GONE_STUCK,
         .blocks =
             line && !field_true(line, "clear") && !field_true(line, "stale"),
+        .rebooted = is_overdue(share) &&
+                    field_number(share, "idle_s", 0) < FAILED_FENCE_S,
         .off = w->off,
         .port_closed = w->port_closed,
         .idle_s = field_number(share, "idle_s", 0),

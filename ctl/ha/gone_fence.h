@@ -59,6 +59,7 @@ struct gone_target {
     const struct config_host *host;
     enum gone_cause cause;
     bool blocks;      /* it may hold another host's writes, not only its own */
+    bool rebooted;    /* lately; it may have carried such writes before */
     bool off;         /* by --off-if */
     bool port_closed; /* it is up, but no proxy listens */
     double seen_s;    /* how long the command has seen it so */

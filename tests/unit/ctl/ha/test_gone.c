@@ -727,6 +727,27 @@ test_gone_waits_only_briefly_for_a_rebooted_hosts_own_fence(void **state)
     assert_true(is_target(REBOOTED("40"), "{'clear': true}"));
 }
 
+static bool
+waits_after_failed_fence(const char *proxy)
+{
+    const struct gone g = {&config, dead, 1, "vm1", false};
+    json_auto_t *answer = parse(proxy);
+    const struct gone_word w = {.peer = &hosts[2], .proxy = answer};
+    struct gone_target t;
+
+    assert_true(gone_target_of(&g, &w, "vm1", NULL, &t));
+    return t.rebooted;
+}
+
+static void
+test_gone_waits_five_minutes_if_a_rebooted_hosts_fence_fails(void **state)
+{
+    (void)state;
+    assert_true(waits_after_failed_fence(REBOOTED("40")));
+    assert_false(waits_after_failed_fence(REBOOTED("301")));
+    assert_false(waits_after_failed_fence(DIRECT(PATHLESS QUIET)));
+}
+
 static void
 test_gone_takes_a_list_of_luns(void **state)
 {
@@ -748,6 +769,7 @@ main(void)
         T(test_gone_no_proxy),
         T(test_gone_fences_a_peer_that_answers_only_if_it_is_stuck),
         T(test_gone_waits_only_briefly_for_a_rebooted_hosts_own_fence),
+        T(test_gone_waits_five_minutes_if_a_rebooted_hosts_fence_fails),
         T(test_gone_takes_a_list_of_luns),
         T(test_gone_any_waits_unless_the_client_was_heard_since),
         T(test_gone_any_judges_an_older_proxy_by_its_connections),
