@@ -45,15 +45,22 @@ router_learn(struct router *r, const struct lun_status *st)
     LOCKED(&r->lock, r->want = want, pthread_cond_broadcast(&r->known));
 }
 
+/* Also on the way to a peer, or after a predecessor has left writes in one. */
+static bool
+is_redirected(const struct router *r)
+{
+    return r->route.served_by != ROUTE_SELF ||
+           (r->route.phase == ROUTE_OPENING && r->route.left) ||
+           (r->route.changes == 0 && suspects_peers(&r->suspects) != 0);
+}
+
 void
 router_weigh_protection(struct router *r, const struct lun_status *st)
 {
     size_t n = peers_count(r->peers), protected_peers = 0;
-    bool at_peer =
-        r->route.served_by != ROUTE_SELF || r->route.phase == ROUTE_OPENING;
-    struct protection_sample s = {
-        .local = st->view.access,
-        .writes_at_peer = at_peer && !r->want.readonly};
+    struct protection_sample s = {.local = st->view.access,
+                                  .writes_at_peer =
+                                      is_redirected(r) && !r->want.readonly};
 
     for (size_t i = 0; i < n; i++) {
         const struct route_peer *p = &r->shown_peers[i];

@@ -26,11 +26,17 @@ check "and beside a standby path, through a transition" \
 protected='redirect:1+4 protect@1+2 rescan:1@2 calm+20'
 check "a host does not fail back to a read-only device" \
     holds 'failovers == 1 && fences == 0 && wait < 0.5' "${site[@]}" story="$protected"
+check "nor does its next plugin" \
+    holds 'fences == 0 && wait < 2' "${site[@]}" story="$protected stop-plugin:1@10"
 check "also if that device appears while the peer is opened" \
     holds 'failovers >= 1' seeds=20 think_ms=100 failback_s=2 initiator=fc abort_ms=15000 \
     story='unplug:2+13 reboot:2@1+1 protect@13+2.5 calm@13+15'
-check "nor does its next plugin" \
-    holds 'fences == 0 && wait < 2' "${site[@]}" story="$protected stop-plugin:1@10"
+check "or turns read-only while a redirected plugin is down" \
+    holds 'failovers == 2' "${site[@]}" think_ms=300 \
+    story='redirect:1+8 kill-plugin:1@1+2 protect@1.5+1 rescan:1@2 calm+25'
+check "a redirect that is refused keeps the local protection" \
+    holds 'failovers == 0' "${site[@]}" think_ms=300 \
+    story='pause-proxy:2,3@0.9+6 redirect:1@1+3 protect@1.1+0.5 rescan:1@1.3 calm+30'
 check "it waits for its only peer's restart" \
     holds 'wait < 6' "${site[@]}" hosts=2 story="$protected stop-proxy:2@10+3"
 check "it leaves a peer that has become read-only" \
