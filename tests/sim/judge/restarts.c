@@ -7,6 +7,7 @@
 
 #define GONE_PATIENCE (30 * SECOND) /* with a fence that fails */
 #define SILENCE       (5 * SECOND)  /* until peers miss a host's heartbeats */
+#define KEY_CHECK     (5 * SECOND)  /* until a host notices a loss of keys */
 
 static struct restart {
     struct restart *next;
@@ -174,25 +175,40 @@ owes_own_abort(const struct task *t)
            judge_last(h, t->command.lun, WROTE) > h->booted;
 }
 
-/* The peer continues on another controller, and cannot fence itself.  Only the dead
- * client would have had it fenced. */
+/* The peer continues on another controller during a slow abort, and cannot fence
+ * itself.  Only the dead client would have waited for a fence. */
 static bool
 is_on_peers_lost_controller(const struct restart *r, const struct task *t)
 {
-    return site.transport == NVME && !task_is_connected(t) && t->returned &&
-           t->returned < r->time && (r->with_paths & t->path->host->bit);
+    return site.transport == NVME && !task_is_connected(t) && t->aborted &&
+           t->returned && t->returned < r->time &&
+           (r->with_paths & t->path->host->bit);
+}
+
+/* Those that are off at that time, or before they can have read the keys. */
+static uint64_t
+hosts_that_miss(uint64_t time)
+{
+    uint64_t set = 0;
+
+    for (const struct fault *f = story.faults; f < story.faults + story.n; f++)
+        if ((BIT(f->kind) & POWER_FAULTS) && f->began &&
+            f->began < time + KEY_CHECK && (!f->ended || f->ended > time))
+            set |= f->hosts;
+    return set;
 }
 
 /* No process has seen the reservation vanish, so that can look like a release. */
 static bool
 was_unreserved_unnoticed(const struct restart *r, const struct task *t)
 {
-    EACH_HOST(h) {
-        if (!story_count(POWER_FAULTS, h->bit, t->command.began))
-            return false;
-    }
-    return r->unreserved && (r->warned_of & t->path->host->bit) &&
-           story_count(BIT(FORGET), ANY_HOST, t->command.began);
+    if (!r->unreserved || !(r->warned_of & t->path->host->bit))
+        return false;
+    for (const struct fault *f = story.faults; f < story.faults + story.n; f++)
+        if (f->kind == FORGET && f->began > t->command.began &&
+            hosts_that_miss(f->began) == BIT(site.hosts) - 1)
+            return true;
+    return false;
 }
 
 static enum allowance
