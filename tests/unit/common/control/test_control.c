@@ -33,7 +33,7 @@ static struct {
     struct control *c;
     atomic_uint calls;
     atomic_bool stalled; /* the handler does not return */
-    size_t reply_bytes; /* of /big */
+    size_t reply_bytes;  /* of /big */
 } t;
 
 /* ---- the clock and the credentials, replaced --------------------------- */
