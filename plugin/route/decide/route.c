@@ -616,8 +616,10 @@ note_refusal(struct route *r, const struct scene *s)
         r->tried &= ~route_bit(r->peer);
     if (!s->ev->unanswered)
         r->fencer = again ? r->peer : ROUTE_SELF;
-    if (again)
+    if (again) {
         r->fencer_ms = s->now_ms + ROUTE_FENCER_MS;
+        r->ordered = false; /* a manual redirect would skip that wait */
+    }
 }
 
 static enum route_do

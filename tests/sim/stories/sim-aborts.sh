@@ -30,6 +30,9 @@ check "a host's plugins take turns at fencing their dead peer" \
 check "so do its plugin and its proxy" \
     holds 'resets == 0 && wait < 4' "${site[@]}" hosts=2 plugins=1 think_ms=100 pr_ms=100 abort_ms=1500 \
     story='redirect:1+20 cut:2@1+8'
+check "a manual redirect stays with the peer whose fence is slow" \
+    holds 'wait < 11' seeds=8 plugins=2 think_ms=500 connections=1 failback_s=2 pr_ms=500 pr_order=serial \
+    abort_ms=15000 story='hang:2@0.2+8.4 redirect:2@0.48+4.5 cut:2/1@0.9+1.3'
 check "a killed proxy's turn delays no fence" \
     holds 'wait < 4' "${site[@]}" hosts=2 plugins=1 think_ms=100 abort_ms=2000 \
     story='cut:2@1+20 kill-proxy:1@2.4+0.5'
