@@ -219,8 +219,8 @@ damp(struct route *r, const struct scene *s)
 {
     r->shared = fault_is_shared(&r->fault, &r->outages[r->peer]) &&
                 r->peer != r->fencer;
-    r->sent_away = r->ordered;
-    if (r->home_ms == 0 || r->ordered || r->shared)
+    r->sent_away = r->ordered || r->manual;
+    if (r->home_ms == 0 || r->sent_away || r->shared)
         return;
     latch_switched(&r->latch, s->opt->switch_limit, true, s->now_ms);
     if (s->now_ms - r->home_ms >= s->opt->failback_max_ms)

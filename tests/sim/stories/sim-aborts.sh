@@ -33,6 +33,9 @@ check "so do its plugin and its proxy" \
 check "a manual redirect stays with the peer whose fence is slow" \
     holds 'wait < 11' seeds=8 plugins=2 think_ms=500 connections=1 failback_s=2 pr_ms=500 pr_order=serial \
     abort_ms=15000 story='hang:2@0.2+8.4 redirect:2@0.48+4.5 cut:2/1@0.9+1.3'
+check "and flap damping does not count it" \
+    holds 'seconds < 80' seeds=2 think_ms=300 damps_soon=yes failback_s=2 abort_ms=60000 pr_ms=100 \
+    story='hang:2@0.2+7 redirect:2@0.48+10 hang:2@30.2+7 redirect:2@30.48+10 hang:2@60.2+7 redirect:2@60.48+10'
 check "a killed proxy's turn delays no fence" \
     holds 'wait < 4' "${site[@]}" hosts=2 plugins=1 think_ms=100 abort_ms=2000 \
     story='cut:2@1+20 kill-proxy:1@2.4+0.5'
