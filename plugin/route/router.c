@@ -452,7 +452,9 @@ router_thread(void *opaque)
             router_tend_asides(r, &view);
         }
         while (!router_is_closing(r) && next_event(r, &m, &view, &ticked, &n)) {
-            if (moved)
+            /* A command may be newer than the view, and is not repeated. */
+            if (moved || n.ev.kind == ROUTE_EV_REDIRECT ||
+                n.ev.kind == ROUTE_EV_RETURN)
                 look(r, &view, peers, &m);
             if (router_drill_note(r, &n.ev, &view))
                 handle(r, &n.ev, &view);

@@ -103,6 +103,29 @@ router_reopen(struct router *r, const char *why)
     return true;
 }
 
+/* Is that peer ready, or any for ROUTE_SELF?  Reads the connections, as the
+ * status does: shown_peers is not updated during a move. */
+static bool
+can_redirect(struct router *r, int peer)
+{
+    struct route_peer peers[ROUTE_PEERS_MAX];
+    struct route route = LOCKED(&r->lock, r->shown);
+    struct monitor_status m;
+    struct peers_lun want;
+    struct lun_keys keys;
+
+    monitor_get(r->monitor, &m);
+    router_want(r, &m, &keys, &want);
+    peers_view(r->peers, &want, peers);
+    /* The route's own peer may have no standby connection left. */
+    if (route.phase == ROUTE_OPENING || route.phase == ROUTE_REDIRECTED)
+        peers[route.peer].ready = true;
+    for (int i = 0; i < (int)peers_count(r->peers); i++)
+        if ((peer == ROUTE_SELF || peer == i) && peers[i].ready)
+            return true;
+    return false;
+}
+
 int
 router_redirect(struct router *r, const struct router_order *order, char *err,
                 size_t len)
@@ -114,26 +137,19 @@ router_redirect(struct router *r, const struct router_order *order, char *err,
                             .fence = order->fence},
                      .why = "by order"};
     const char *peer = order->peer;
-    bool ready = false;
 
     if (peer && (n.ev.peer = peers_find(r->peers, peer)) == ROUTE_SELF) {
         snprintf(err, len, "%s is not a peer for LUN %s", peer,
                  r->opt.lun->name);
         return -ENOENT;
     }
-    pthread_mutex_lock(&r->lock);
-    for (int i = 0; i < (int)peers_count(r->peers); i++) {
-        if (n.ev.peer == ROUTE_SELF || n.ev.peer == i)
-            ready = ready || r->shown_peers[i].ready ||
-                    (r->shown.phase == ROUTE_REDIRECTED && r->shown.peer == i);
-    }
-    if (!ready && peer) {
+    if (peer) { /* it may be more than standby_peers would keep connected */
+        SCOPED_LOCK(&r->lock);
         r->asked_peer = n.ev.peer;
         r->asked_ms = clock_ms();
         router_poke_locked(r);
     }
-    pthread_mutex_unlock(&r->lock);
-    if (!ready) {
+    if (!can_redirect(r, n.ev.peer)) {
         if (peer)
             snprintf(err, len,
                      "%s is not ready to serve LUN %s; checking it now: see "

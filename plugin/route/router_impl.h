@@ -185,7 +185,7 @@ struct router {
     uint64_t closing_ms; /* when closing was set */
     struct news events[EVENTS_MAX];
     size_t nevents;
-    int asked_peer; /* an order named it and it was not ready; or ROUTE_SELF */
+    int asked_peer; /* the last one that a command named; or ROUTE_SELF */
     uint64_t asked_ms;        /* when */
     struct route shown;       /* copy of route */
     struct suspects suspects; /* the router's thread writes, and reads freely */

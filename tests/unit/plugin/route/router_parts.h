@@ -64,6 +64,7 @@ static struct {
     struct state on_disk;
     int save_result;
     unsigned saves;
+    bool local_save_hangs; /* of a state without peers, until it is cleared */
     struct state saved_at_open; /* what was on disk when a peer was asked */
     bool local_usable, local_slow;
     uint64_t probe_ms; /* when one last succeeded */
@@ -144,10 +145,16 @@ __wrap_state_open(const char *dir, const char *lun, const char *client,
 int
 __wrap_state_save(struct state_file *f, const struct state *s)
 {
+    bool hangs = s->npeers == 0;
     int r;
 
     (void)f;
-    LOCKED(t.saves++; r = t.save_result; if (r == 0) t.on_disk = *s);
+    LOCKED(t.saves++; r = t.save_result; if (r == 0) t.on_disk = *s;
+           hangs &= t.local_save_hangs);
+    while (hangs) {
+        usleep(1000);
+        LOCKED(hangs = t.local_save_hangs);
+    }
     return r;
 }
 
@@ -625,6 +632,7 @@ static inline int
 teardown(void **state)
 {
     (void)state;
+    LOCKED(t.local_save_hangs = false);
     router_stop(router);
     return 0;
 }

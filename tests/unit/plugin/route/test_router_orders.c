@@ -23,6 +23,80 @@ test_router_order_connects_to_the_peer_it_names(void **state)
     assert_int_equal(redirect("x", err, sizeof err), -ENOENT);
 }
 
+/* No event is handled until the registration ends. */
+static void
+test_router_redirect_sees_peers_change_during_a_move(void **state)
+{
+    char err[256];
+
+    (void)state;
+    t.register_hangs = true;
+    t.ready[1] = true;
+    start();
+    eventually(count(&t.registers) > 0);
+    LOCKED(t.ready[0] = true; t.ready[1] = false);
+    assert_int_equal(redirect("c", err, sizeof err), -EHOSTUNREACH);
+    assert_int_equal(redirect("b", err, sizeof err), 0);
+    LOCKED(t.register_hangs = false);
+    eventually(where() == GATE_PEER);
+    assert_int_equal(t.asked.peer, 0);
+}
+
+/* c is connected only because b was not ready at first. */
+static void
+test_router_redirect_keeps_a_surplus_peer_connected(void **state)
+{
+    char err[256];
+
+    (void)state;
+    lun.standby_peers = 1;
+    t.register_hangs = true;
+    t.ready[1] = true;
+    start();
+    eventually(count(&t.registers) > 0);
+    LOCKED(t.ready[0] = true);
+    assert_int_equal(redirect("c", err, sizeof err), 0);
+    LOCKED(t.register_hangs = false);
+    eventually(where() == GATE_PEER);
+    assert_int_equal(t.asked.peer, 1);
+}
+
+static void
+test_router_redirect_sees_peers_change_during_a_save(void **state)
+{
+    char err[256];
+
+    (void)state;
+    start_and_go_to_b();
+    LOCKED(t.local_save_hangs = true);
+    router_return(router);
+    eventually(where() == GATE_LOCAL && !on_disk("b"));
+    LOCKED(t.ready[1] = true);
+    assert_int_equal(redirect("c", err, sizeof err), 0);
+    LOCKED(t.local_save_hangs = false);
+    eventually(where() == GATE_PEER);
+    assert_int_equal(t.asked.peer, 1);
+}
+
+/* Its connections do not stand by while they answer the first request. */
+static void
+test_router_redirect_accepts_the_peer_that_is_being_opened(void **state)
+{
+    char err[256];
+
+    (void)state;
+    t.ready[0] = t.open_hangs = true;
+    start();
+    eventually(where() == GATE_LOCAL);
+    eventually(redirect("b", err, sizeof err) == 0);
+    eventually(count(&t.opens) > 0);
+    LOCKED(t.ready[0] = false);
+    assert_int_equal(redirect("b", err, sizeof err), 0);
+    LOCKED(t.ready[0] = true; t.open_hangs = false);
+    news();
+    eventually(where() == GATE_PEER);
+}
+
 /* What the status tells of the route under key. */
 static double
 told_of_route(const char *key)
@@ -181,6 +255,10 @@ main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_router_order_connects_to_the_peer_it_names),
+        TEST(test_router_redirect_sees_peers_change_during_a_move),
+        TEST(test_router_redirect_sees_peers_change_during_a_save),
+        TEST(test_router_redirect_keeps_a_surplus_peer_connected),
+        TEST(test_router_redirect_accepts_the_peer_that_is_being_opened),
         TEST(test_router_return_without_paths_waits_for_them),
         TEST(test_router_order_for_a_time_ends_by_itself),
         TEST(test_router_must_stay_while_reads_hang),
