@@ -534,8 +534,10 @@ step_queueing(struct route *r, const struct scene *s)
         return ROUTE_DO_NOTHING;
     if (order_is_over(r, s))
         drop_order(r);
-    if (r->changes == 0)
+    if (r->changes == 0) {
         r->starting = suspects_peers(s->view->suspects) == 0;
+        r->ordered |= r->manual; /* the command may have waited for the start */
+    }
     if (route_is_starting(r, s))
         return ROUTE_DO_NOTHING;
     if (s->now_ms >= r->retry_at_ms)

@@ -190,6 +190,21 @@ test_route_order_that_is_refused_stays_with_the_peer(void **state)
     assert_true(w->r.manual);
 }
 
+/* Like any manual redirect, it needs no new probe of the peer. */
+static void
+test_route_order_during_the_start_is_carried_out(void **state)
+{
+    struct world *w = *state;
+
+    peers_ready(w, 1);
+    w->peers[0].evidence_ms[EVIDENCE_PROBED] = 0;
+    assert_int_equal(step(w, ROUTE_EV_REDIRECT, SELF), NOTHING);
+    w->now += w->opt.settle_ms - 1;
+    own_paths(w, true);
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), OPEN);
+    assert_true(w->r.manual);
+}
+
 int
 main(void)
 {
@@ -203,6 +218,7 @@ main(void)
         ROUTE_TEST(test_route_order_is_given_up_when_nobody_serves),
         ROUTE_TEST(test_route_order_outlives_paths_that_fail_meanwhile),
         ROUTE_TEST(test_route_order_that_is_refused_stays_with_the_peer),
+        ROUTE_TEST(test_route_order_during_the_start_is_carried_out),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
