@@ -106,11 +106,15 @@ san_up() {
 
 # Buffered, so that there is a cache to flush; a loop device, since LIO asks
 # that for its size each time; UNMAP and WRITE SAME are carried out.
+#
+# On several processors, a read from the page cache can see half of a concurrent
+# write.  Direct I/O passes through the loop device's one worker instead.
 lun_make() {
-    local b=$TARGET/core/fileio_0/lun1
+    local b=$TARGET/core/fileio_0/lun1 direct=
+    [[ ! -e /sys/devices/system/cpu/cpu1 ]] || direct=,fd_async_io=1
     truncate -s "${LUN_MIB}M" $LUN_FILE && losetup /dev/loop0 $LUN_FILE &&
         mkdir -p $b &&
-        echo "fd_dev_name=/dev/loop0,fd_buffered_io=1" >$b/control &&
+        echo "fd_dev_name=/dev/loop0,fd_buffered_io=1$direct" >$b/control &&
         echo $LUN_SERIAL >$b/wwn/vpd_unit_serial &&
         echo 1 >$b/enable &&
         echo 1 >$b/attrib/emulate_tpu && echo 1 >$b/attrib/emulate_tpws
