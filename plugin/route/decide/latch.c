@@ -9,19 +9,38 @@ latch_count(const struct latch *l, uint64_t now_ms)
 {
     unsigned long known =
         l->switches < LATCH_LIMIT_MAX ? l->switches : LATCH_LIMIT_MAX;
-    unsigned n = 0;
+    unsigned n = l->provisional;
 
     for (unsigned long i = 0; i < known; i++)
         n += now_ms - l->at_ms[i] < LATCH_WINDOW_MS;
-    return n;
+    return n < LATCH_LIMIT_MAX ? n : LATCH_LIMIT_MAX;
 }
 
 void
 latch_switched(struct latch *l, unsigned limit, bool away, uint64_t now_ms)
 {
-    l->at_ms[l->switches++ % LATCH_LIMIT_MAX] = now_ms;
+    if (l->provisional > 0)
+        l->provisional++;
+    else
+        l->at_ms[l->switches++ % LATCH_LIMIT_MAX] = now_ms;
     if (away && limit > 0 && latch_count(l, now_ms) >= limit)
         l->shut = true;
+}
+
+void
+latch_returned_unfenced(struct latch *l)
+{
+    l->provisional++;
+}
+
+void
+latch_fenced(struct latch *l, unsigned limit, uint64_t now_ms)
+{
+    if (l->provisional == 0)
+        return;
+    l->provisional = 0;
+    if (latch_count(l, now_ms) < limit)
+        l->shut = false;
 }
 
 void

@@ -12,6 +12,9 @@
  * It opens by an order to return, when our own paths were good for the whole
  * of an hour, and at home, where it has nothing to do.  Only there the
  * switches are remembered: paths that fail again find it shut at once.
+ *
+ * Each repeated fence of this host (suspects.h) can cause a failover too.  Those
+ * switches say nothing about the paths, so they count only until it is fenced.
  */
 #ifndef DETOUR_PLUGIN_LATCH_H
 #define DETOUR_PLUGIN_LATCH_H
@@ -28,6 +31,7 @@ struct latch {
     bool shut;
     unsigned long switches;          /* in all */
     uint64_t at_ms[LATCH_LIMIT_MAX]; /* of the last ones, a ring */
+    unsigned provisional;            /* further ones, until latch_fenced */
 };
 
 /* latch_switched - the I/O has moved to a peer (away), or home.
@@ -36,6 +40,14 @@ struct latch {
  */
 void latch_switched(struct latch *l, unsigned limit, bool away,
                     uint64_t now_ms);
+
+/* latch_returned_unfenced - in place of latch_switched, for a failback while
+ * this host's fence is being repeated.  All later switches are provisional too. */
+void latch_returned_unfenced(struct latch *l);
+
+/* latch_fenced - this host needs no fence any more.  Forgets the provisional
+ * switches, and opens the latch unless the others reach limit. */
+void latch_fenced(struct latch *l, unsigned limit, uint64_t now_ms);
 
 /* latch_home - the route has arrived at home by whatever way. */
 void latch_home(struct latch *l);

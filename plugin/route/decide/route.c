@@ -651,6 +651,15 @@ step_opening(struct route *r, const struct scene *s)
     }
 }
 
+static void
+count_failback(struct route *r, const struct scene *s)
+{
+    if (suspects_defers_self(s->view->suspects))
+        latch_returned_unfenced(&r->latch);
+    else
+        latch_switched(&r->latch, s->opt->switch_limit, false, s->now_ms);
+}
+
 static enum route_do
 step_returning(struct route *r, const struct scene *s)
 {
@@ -659,7 +668,7 @@ step_returning(struct route *r, const struct scene *s)
         arrived(r, s, ROUTE_SELF);
         drop_order(r); /* perhaps no peer would serve: VMs go before orders */
         if (r->served_by != ROUTE_SELF && !r->ordered && !r->shared)
-            latch_switched(&r->latch, s->opt->switch_limit, false, s->now_ms);
+            count_failback(r, s);
         latch_home(&r->latch);
         if ((r->served_by != ROUTE_SELF && !r->sent_away) || r->home_ms == 0)
             r->home_ms = s->now_ms;
@@ -705,6 +714,8 @@ route_step(struct route *r, const struct route_options *opt,
     route_note_fault(r, &s);
     route_spend(r, &s);
     note_shared_lag(r, &s);
+    if (!suspects_defers_self(view->suspects))
+        latch_fenced(&r->latch, opt->switch_limit, now_ms);
     act = steps[before](r, &s);
     if (!route_holds(r->phase))
         r->failure[0] = '\0';

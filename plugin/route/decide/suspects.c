@@ -72,6 +72,15 @@ suspects_is_deferred(const struct suspect *who)
 }
 
 bool
+suspects_defers_self(const struct suspects *s)
+{
+    for (size_t i = 0; i < s->n; i++)
+        if (s->list[i].peer == ROUTE_SELF)
+            return suspects_is_deferred(&s->list[i]);
+    return false;
+}
+
+bool
 suspects_fence_failed(struct suspects *s, int to)
 {
     bool fewer = false;

@@ -105,6 +105,9 @@ bool suspects_doubt_self(struct suspects *s);
  * who may be NULL. */
 bool suspects_is_deferred(const struct suspect *who);
 
+/* suspects_defers_self - does that hold for this host? */
+bool suspects_defers_self(const struct suspects *s);
+
 /* suspects_choose - set s->fences by the table above.
  *
  * peers:   npeers of them

@@ -43,6 +43,9 @@ check "a host whose standby peers must all be fenced connects to another" \
     holds 'failovers >= 1' "${site[@]}" seeds=8 connections=2 hosts=6 think_ms=500 spdk=yes pr_ms=300 pr_in_ms=100 \
     pr_order=serial abort_ms=1500 \
     story='unplug:3@0.14+31 cut:6@1.64+16 vanish:6@2.45+4.6 stop-plugin:1-3@4 vanish:3@5.7+9'
+check "flap damping that repeated NVMe fences have caused ends with them" \
+    holds 'failovers <= 6' "${site[@]}" hosts=2 think_ms=50 failback_s=2 pr_order=serial \
+    story='cut:2/1@0.5+150'
 check "a failback repeats a refused NVMe fence at once" \
     holds 'wait < 25' "${site[@]}" bulk=no spdk=yes failback_s=2 fast_io_fail_s=2 \
     story='drop:1+4 busy@6+22 isolate:2@14+3'

@@ -144,6 +144,51 @@ test_route_start_through_a_peer_is_no_switch(void **state)
     assert_false(w->r.latch.shut);
 }
 
+/* Fails over without the fence of this host, fails back, and fails over again. */
+static void
+go_latched_unfenced(struct world *w)
+{
+    struct suspect self = host(SELF);
+
+    w->opt.switch_limit = 3;
+    go_local(w);
+    suspects_left(&w->suspects, &self,
+                  (struct unfinished){.writes = 1, .listed = 1});
+    assert_true(suspects_fence_failed(&w->suspects, 1));
+    go_redirected(w, 1);
+    own_paths(w, true);
+    w->now += route_hold_down_ms(&w->r, &w->opt);
+    succeed(w, step(w, ROUTE_EV_TICK, SELF), false);
+    go_redirected(w, 1);
+    own_paths(w, true);
+    w->now += route_hold_down_ms(&w->r, &w->opt);
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), NOTHING);
+    assert_true(w->r.latch.shut);
+}
+
+static void
+test_route_damping_by_repeated_fences_ends_with_them(void **state)
+{
+    struct world *w = *state;
+
+    go_latched_unfenced(w);
+    cleared(w, SELF);
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), HOME);
+    assert_int_equal(latch_count(&w->r.latch, w->now), 1);
+}
+
+static void
+test_route_damping_by_earlier_switches_outlasts_the_fence(void **state)
+{
+    struct world *w = *state;
+
+    go_latched_unfenced(w);
+    w->opt.switch_limit = 1;
+    cleared(w, SELF);
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), NOTHING);
+    assert_true(w->r.latch.shut);
+}
+
 int
 main(void)
 {
@@ -155,6 +200,8 @@ main(void)
         ROUTE_TEST(test_route_orders_are_no_switches),
         ROUTE_TEST(test_route_latch_outlasts_an_order),
         ROUTE_TEST(test_route_start_through_a_peer_is_no_switch),
+        ROUTE_TEST(test_route_damping_by_repeated_fences_ends_with_them),
+        ROUTE_TEST(test_route_damping_by_earlier_switches_outlasts_the_fence),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
