@@ -31,7 +31,15 @@ nvme_target() {
 # (lun/disk/quirk.h).
 nvme_abort_works() {
     local enable=$NVMET/subsystems/$NQN/namespaces/1/enable
-    echo 0 >"$enable" && within 10000 test ! -e /sys/block/nvme0n1 && echo 1 >"$enable"
+    # While a controller or udev still holds the namespace, it would return as nvme0n2.
+    echo 0 >"$enable" && within 10000 no_namespace && udevadm settle &&
+        echo 1 >"$enable" || return 1
+    # The scan that the target's notice starts can miss it.
+    echo 1 | tee /sys/class/nvme/*/rescan_controller >/dev/null
+}
+
+no_namespace() {
+    ! compgen -G '/sys/block/nvme*'
 }
 
 # nvme_connect PORT [HOST] - with that host's NQN and ID; default: a's.
