@@ -85,6 +85,7 @@ test_router_redirect_accepts_the_peer_that_is_being_opened(void **state)
     char err[256];
 
     (void)state;
+    lun.timers.open_timeout = 60000;
     t.ready[0] = t.open_hangs = true;
     start();
     eventually(where() == GATE_LOCAL);
