@@ -15,7 +15,7 @@
 #include <sys/sysmacros.h>
 
 #include "common/clock.h"
-#include "common/device_record.h"
+#include "common/file/device_record.h"
 #include "common/log.h"
 #include "common/scoped.h"
 #include "device/partitions.h"

@@ -28,7 +28,7 @@
 #include "common/config/config.h"
 #include "common/config/config_value.h"
 #include "common/daemon.h"
-#include "common/device_record.h"
+#include "common/file/device_record.h"
 #include "common/log.h"
 #include "common/memory.h"
 #include "common/control/shutdown.h"
@@ -85,7 +85,7 @@ struct device {
     /* A device that was disconnected and is still open somewhere. */
     const struct driver *dead_driver; /* NULL: there is none */
     int dead_number;
-    /* The state file: common/device_record.h. */
+    /* The state file: common/file/device_record.h. */
     char rundir[PATH_MAX];
     int record_fd;
     char recorded[600]; /* its content, to notice changes */

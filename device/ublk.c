@@ -2,7 +2,7 @@
 /* The kernel's ublk driver: a device whose requests a process takes by
  * io_uring.
  *
- * That is the plugin (plugin/ublk.h), which is asked for it in the name of an
+ * That is the plugin (plugin/ublk/ublk.h), which is asked for it in the name of an
  * NBD export.  The driver wants to be told when a server begins, and not before
  * the last one has gone.
  *

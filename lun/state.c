@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* JSON in the slots of a file (common/slots.h).  One of them is good whatever
+/* JSON in the slots of a file (common/file/slots.h).  One of them is good whatever
  * happens, so that a file without a good one is damaged: what was under way
  * must not be forgotten. */
 #include "lun/state.h"
@@ -20,7 +20,7 @@
 #include "common/file/shared.h"
 #include "common/log.h"
 #include "lun/keys/hostlock.h"
-#include "common/slots.h"
+#include "common/file/slots.h"
 
 static const struct slots_kind kind = {"detour-state", 4096};
 

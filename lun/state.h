@@ -50,7 +50,7 @@ struct state_file;
 
 /* state_open - open or make STATEDIR/LUN.CLIENT and read what is there.
  *
- * A new file (common/slots.h) holds the time, in seconds, as its generation,
+ * A new file (common/file/slots.h) holds the time, in seconds, as its generation,
  * and nothing else.  The file is locked for this process; as long as another
  * one has it, waits until deadline_ms, with one warning.
  *

@@ -24,10 +24,10 @@
 #include "common/control/tick.h"
 #include "common/log.h"
 #include "lun/flushes.h"
-#include "plugin/clients.h"
-#include "plugin/door.h"
-#include "plugin/front.h"
-#include "plugin/ublk.h"
+#include "plugin/front/clients.h"
+#include "plugin/front/door.h"
+#include "plugin/front/front.h"
+#include "plugin/ublk/ublk.h"
 
 #define NOTICE_MS 200 /* for nbdkit to notice that a client has gone */
 #define ANSWER_MS 100 /* for requests in flight to be answered */

@@ -4,12 +4,12 @@
 
 #include <string.h>
 
-#include "plugin/door.h"
+#include "plugin/front/door.h"
+#include "plugin/front/listeners.h"
 #include "plugin/io/failures.h"
-#include "plugin/listeners.h"
 #include "plugin/recorder.h"
 #include "plugin/reload.h"
-#include "plugin/socket.h"
+#include "plugin/socket/socket.h"
 #include "plugin/vhost/vhost.h"
 
 /* Fixed after orders_listen.  Only control's thread replaces the router, so it

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/device_record.h"
+#include "common/file/device_record.h"
 #include "common/file/shared.h"
 #include "common/log.h"
 #include "common/scoped.h"

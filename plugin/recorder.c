@@ -17,7 +17,7 @@
 #include "common/scoped.h"
 #include "common/thread.h"
 #include "lun/paths/report.h"
-#include "plugin/door.h"
+#include "plugin/front/door.h"
 #include "plugin/incident/incident.h"
 
 struct stamp {

@@ -14,10 +14,10 @@
 #include "common/config/config_last.h"
 #include "common/link/certs.h"
 #include "common/log.h"
-#include "plugin/clients.h"
-#include "plugin/door.h"
 #include "plugin/ending.h"
-#include "plugin/front.h"
+#include "plugin/front/clients.h"
+#include "plugin/front/door.h"
+#include "plugin/front/front.h"
 #include "plugin/io/request.h"
 
 /* Requests that work take far less.  A guest's SCSI disk forgives 30 s. */

@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/ballast.h"
+#include "common/file/ballast.h"
 #include "common/clock.h"
 #include "common/config/config.h"
 #include "common/config/config_change.h"

@@ -11,7 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/ballast.h"
+#include "common/file/ballast.h"
 #include "common/clock.h"
 #include "common/link/export.h"
 #include "common/log.h"

@@ -6,8 +6,8 @@
 
 #include "common/file/draft.h"
 #include "common/scoped.h"
+#include "ctl/base/commands.h"
 #include "ctl/check/check.h"
-#include "ctl/commands.h"
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
 #include "health/judge/survey.h"

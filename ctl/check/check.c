@@ -7,10 +7,10 @@
 #include <string.h>
 
 #include "common/log.h"
+#include "ctl/base/commands.h"
+#include "ctl/base/ctl.h"
+#include "ctl/base/ctl_print.h"
 #include "ctl/check/accepted.h"
-#include "ctl/commands.h"
-#include "ctl/ctl.h"
-#include "ctl/ctl_print.h"
 #include "ctl/system/text.h"
 #include "ctl/system/users.h"
 #include "health/judge/fields.h"

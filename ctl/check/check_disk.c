@@ -2,8 +2,8 @@
 /* /dev/detour/NAME: which disk it is, and whether it is as it should be. */
 #include <stdlib.h>
 
+#include "ctl/base/sweep.h"
 #include "ctl/check/check.h"
-#include "ctl/sweep.h"
 #include "ctl/system/disk.h"
 #include "ctl/system/text.h"
 

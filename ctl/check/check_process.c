@@ -3,8 +3,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "ctl/base/ctl.h"
 #include "ctl/check/check.h"
-#include "ctl/ctl.h"
 #include "ctl/system/lvm.h"
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The findings as text: one entry for each cause, with all that it affects. */
 
+#include "ctl/base/ctl_colour.h"
 #include "ctl/check/check.h"
-#include "ctl/ctl_colour.h"
 #include "health/judge/fields.h"
 #include "health/judge/names.h"
 

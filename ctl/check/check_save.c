@@ -2,9 +2,9 @@
 /* detourctl check --save: the periodic check, whose result every view reads. */
 #include <unistd.h>
 
+#include "ctl/base/ctl.h"
 #include "ctl/check/accepted.h"
 #include "ctl/check/check.h"
-#include "ctl/ctl.h"
 #include "health/judge/fields.h"
 #include "health/judge/survey.h"
 

@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <unistd.h>
 
-#include "ctl/commands.h"
+#include "ctl/base/commands.h"
 #include "ctl/system/cables.h"
 #include "ctl/system/corosync.h"
 #include "ctl/system/san.h"

@@ -5,7 +5,7 @@
 #define DETOUR_CTL_INIT_INIT_H
 
 #include "common/config/config.h"
-#include "ctl/ctl.h"
+#include "ctl/base/ctl.h"
 #include "ctl/init/plan.h"
 #include "ctl/system/lvm.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* detourctl prove: has an array prove itself, and prints what it found. */
-#include "ctl/commands.h"
+#include "ctl/base/commands.h"
 
 #include <inttypes.h>
 #include <errno.h>

@@ -3,7 +3,7 @@
 #ifndef DETOUR_CTL_PROVE_IN_USE_H
 #define DETOUR_CTL_PROVE_IN_USE_H
 
-#include "ctl/ctl.h"
+#include "ctl/base/ctl.h"
 #include "ctl/prove/prove.h"
 
 /* in_use - must the test stay off this LUN?  If so, why gives the reason.

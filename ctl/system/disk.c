@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 
-#include "common/device_record.h"
+#include "common/file/device_record.h"
 #include "common/file/shared.h"
 #include "common/scoped.h"
 #include "ctl/system/text.h"

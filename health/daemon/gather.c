@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "common/clock.h"
-#include "common/device_record.h"
+#include "common/file/device_record.h"
 #include "common/file/stamp.h"
 #include "common/log.h"
 #include "common/scoped.h"

@@ -3,7 +3,7 @@
  * through the processes for what it tells. */
 #include "health/daemon/metrics.h"
 
-#include "common/device_record.h"
+#include "common/file/device_record.h"
 #include "health/daemon/metrics_impl.h"
 
 /* ---- the tables -------------------------------------------------------- */

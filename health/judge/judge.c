@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "common/config/config_show.h"
-#include "common/device_record.h"
+#include "common/file/device_record.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge_answer.h"
 #include "health/judge/judge_setup.h"

@@ -12,9 +12,9 @@
 #include <unistd.h>
 
 #include "common/file/shared.h"
+#include "common/file/slots.h"
 #include "common/log.h"
 #include "common/scoped.h"
-#include "common/slots.h"
 
 #define BOOT_ID_LEN 36
 

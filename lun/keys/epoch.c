@@ -14,12 +14,12 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "common/ballast.h"
+#include "common/file/ballast.h"
 #include "common/digits.h"
 #include "common/file/shared.h"
 #include "common/scoped.h"
 #include "lun/keys/key.h"
-#include "common/slots.h"
+#include "common/file/slots.h"
 
 /* "01234567\n": of fixed length, so that it is overwritten in place and no
  * crash leaves a file that is shorter than it was. */

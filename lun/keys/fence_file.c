@@ -12,8 +12,8 @@
 #include "common/digits.h"
 #include "common/file/draft.h"
 #include "common/file/shared.h"
+#include "common/file/slots.h"
 #include "common/scoped.h"
-#include "common/slots.h"
 #include "lun/keys/aborts.h"
 
 #define KIND_MAX 24

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Stores the ledger as hexadecimal numbers, one to a line.
  *
- * It uses only the first slot of common/slots.h: after a torn write, no ledger is
+ * It uses only the first slot of common/file/slots.h: after a torn write, no ledger is
  * safer than an older one. */
 #include "lun/keys/ledger.h"
 
@@ -16,8 +16,8 @@
 #include <unistd.h>
 
 #include "common/file/shared.h"
+#include "common/file/slots.h"
 #include "common/scoped.h"
-#include "common/slots.h"
 #include "lun/keys/epoch.h"
 
 #define FORMAT   1

@@ -13,8 +13,8 @@
 #include "common/clock.h"
 #include "common/file/draft.h"
 #include "common/file/shared.h"
+#include "common/file/slots.h"
 #include "common/scoped.h"
-#include "common/slots.h"
 
 #define PREFIX   "1 "
 #define LINE_LEN 19

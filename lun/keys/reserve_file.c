@@ -11,8 +11,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/file/slots.h"
 #include "common/log.h"
-#include "common/slots.h"
 
 static const struct slots_kind kind = {"detour-reserved", 4096};
 

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 #include "lun/keys/key.h"
-#include "common/slots.h"
+#include "common/file/slots.h"
 
 #define LINE_LEN 17
 

@@ -10,8 +10,8 @@
 
 #include "common/file/draft.h"
 #include "common/file/shared.h"
+#include "common/file/slots.h"
 #include "common/scoped.h"
-#include "common/slots.h"
 
 /* 0: there is no count for this identity. */
 static unsigned

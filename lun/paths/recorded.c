@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The record is JSON in a slots file (common/slots.h) that is replaced as a whole,
+/* The record is JSON in a slots file (common/file/slots.h) that is replaced as a whole,
  * so the processes of a host share it without a lock. */
 #include "lun/paths/recorded.h"
 
@@ -17,7 +17,7 @@
 #include "common/log.h"
 #include "common/scoped.h"
 #include "lun/disk/identity.h"
-#include "common/slots.h"
+#include "common/file/slots.h"
 
 static const struct slots_kind kind = {"detour-wwid", 4096};
 

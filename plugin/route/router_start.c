@@ -15,7 +15,7 @@
 #include "common/thread.h"
 #include "common/timers.h"
 #include "lun/paths/configured.h"
-#include "common/slots.h"
+#include "common/file/slots.h"
 #include "plugin/route/router_impl.h"
 
 #define RETRY_MS   500 /* between two rounds of asking everybody */

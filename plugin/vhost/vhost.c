@@ -18,8 +18,8 @@
 #include "common/limit.h"
 #include "common/log.h"
 #include "common/thread.h"
-#include "plugin/listeners.h"
-#include "plugin/selinux.h"
+#include "plugin/front/listeners.h"
+#include "plugin/front/selinux.h"
 #include "plugin/vhost/kept.h"
 #include "plugin/vhost/vhost_impl.h"
 

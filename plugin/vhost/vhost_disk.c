@@ -15,7 +15,7 @@
 #include "common/file/shared.h"
 #include "common/log.h"
 #include "common/scoped.h"
-#include "plugin/door.h"
+#include "plugin/front/door.h"
 #include "plugin/vhost/vhost_impl.h"
 
 #define RETRY_MS 100

@@ -10,7 +10,7 @@
 
 #include <pthread.h>
 
-#include "plugin/front.h"
+#include "plugin/front/front.h"
 #include "plugin/vhost/vhost.h"
 #include "plugin/vhost/vuser.h"
 

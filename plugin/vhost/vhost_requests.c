@@ -17,8 +17,8 @@
 #include "common/limit.h"
 #include "common/log.h"
 #include "lun/buffers.h"
-#include "plugin/allowance.h"
-#include "plugin/clients.h"
+#include "plugin/front/allowance.h"
+#include "plugin/front/clients.h"
 #include "plugin/vhost/vhost_impl.h"
 
 /* Each job counts as a client of allowance.h, so that it gets a buffer however

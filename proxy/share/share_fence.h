@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Fences hosts on request, outside any session: "ask=fence" and "ask=fenced" of
- * common/link/export.h.  The asker decides; see ctl/ha/gone_fence.h. */
+ * common/link/export.h.  The asker decides; see ctl/gone/decide/gone_fence.h. */
 #ifndef DETOUR_PROXY_SHARE_FENCE_H
 #define DETOUR_PROXY_SHARE_FENCE_H
 

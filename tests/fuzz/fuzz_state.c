@@ -7,7 +7,7 @@
 #include "lun/disk/kept.h"
 #include "lun/keys/epoch.h"
 #include "lun/keys/key.h"
-#include "common/slots.h"
+#include "common/file/slots.h"
 #include "lun/state.h"
 #include "tests/fuzz/fuzz.h"
 

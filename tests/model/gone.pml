@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Starts of a dead host's VM: ctl/ha/gone_fence.c and proxy/share/share_fence.c.
+/* Starts of a dead host's VM: ctl/gone/decide/gone_fence.c and proxy/share/share_fence.c.
  *
  * H runs the VM, and writes on its local paths or through X.  X may be silent
  * and alive.  Other VMs start at any time, and their fences are remembered.

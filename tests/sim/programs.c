@@ -6,7 +6,7 @@
 #include "common/clock.h"
 #include "common/control/control.h"
 #include "lun/flushes.h"
-#include "plugin/door.h"
+#include "plugin/front/door.h"
 #include "plugin/orders.h"
 #include "proxy/conn.h"
 #include "proxy/status.h"

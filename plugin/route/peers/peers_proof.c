@@ -7,7 +7,7 @@
 #include "common/log.h"
 #include "common/scoped.h"
 #include "lun/keys/key.h"
-#include "common/slots.h"
+#include "common/file/slots.h"
 #include "plugin/route/peers/peers_impl.h"
 
 /* What the peer told last, over whichever connection, and of which LUN; false:

@@ -22,7 +22,7 @@
 #include <cmocka.h>
 
 #include "common/clock.h"
-#include "common/slots.h"
+#include "common/file/slots.h"
 #include "lun/state.h"
 #include "tests/unit/skip.h"
 

@@ -12,8 +12,8 @@
 #include <cmocka.h>
 
 #include "common/clock.h"
+#include "ctl/base/ctl.h"
 #include "ctl/check/check.h"
-#include "ctl/ctl.h"
 #include "health/judge/fields.h"
 #include "lun/disk/device.h"
 #include "lun/disk/kept.h"

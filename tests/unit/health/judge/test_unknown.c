@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* A look-up for the verdict that fails does not pass for an empty answer. */
-#include "common/device_record.h"
+#include "common/file/device_record.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
 #include "health/judge/survey.h"

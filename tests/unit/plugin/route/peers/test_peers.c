@@ -2,7 +2,7 @@
 /* To which peers connections are kept, which of them may serve, and what a
  * session is made of.  The links are played: their status is what the test
  * says. */
-#include "common/slots.h"
+#include "common/file/slots.h"
 #include "plugin/route/peers/proof.h"
 #include "tests/unit/plugin/route/peers/peers_parts.h"
 

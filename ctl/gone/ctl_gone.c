@@ -1,0 +1,493 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* detourctl gone: asks the other hosts what is left of dead ones.
+ *
+ * No answer counts that may have been made before the command began, since
+ * the caller's word that the hosts are off is of that moment. */
+#include "ctl/base/commands.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <syslog.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/config/config_last.h"
+#include "ctl/base/ctl_print.h"
+#include "ctl/gone/ctl_blocked.h"
+#include "ctl/gone/ctl_fence.h"
+#include "ctl/base/ctl_off.h"
+#include "ctl/base/ctl_proxies.h"
+#include "ctl/base/ctl_unreachable.h"
+#include "ctl/gone/decide/gone.h"
+#include "common/control/ctl_client.h"
+#include "ctl/system/text.h"
+#include "health/judge/fields.h"
+#include "health/judge/picture.h"
+
+#define ASK_INTERVAL_S 1
+/* A busy client has sent something new by then. */
+#define ASK_SOON_US 50000
+/* A proxy that has not answered anew by then is told as silent. */
+#define FRESH_MS (PICTURE_SILENT_MS + 1000)
+/* Management controllers are slow, and not to be asked each second. */
+#define POWER_INTERVAL_MS 10000
+/* Even without --wait, a fence is waited for this long. */
+#define FENCE_MS 8000
+/* The usual start after a death raises no alert. */
+#define ALERT_MS 15000
+
+/* One command; its arrays are as those of the configuration's hosts. */
+struct inquiry {
+    const struct ctl *ctl;
+    struct gone gone;
+    const struct config_host *hosts[CONFIG_HOSTS_MAX]; /* gone.hosts */
+    uint64_t began_ms;
+    bool off[CONFIG_HOSTS_MAX];   /* was seen to be off since the beginning */
+    bool alive[CONFIG_HOSTS_MAX]; /* said to be off, and answers */
+    uint64_t power_ms;            /* when switches were last asked; 0: never */
+    uint64_t power_took_ms;       /* in all */
+    struct ctl_fence fence;
+    bool fencing; /* the last round waited only for fences */
+};
+
+/* A call for each address of some hosts; opaque is the host. */
+struct round {
+    struct ctl_call *calls;
+    size_t n;
+};
+
+/* ---- asking -------------------------------------------------------------- */
+
+static void
+round_fini(struct round *r)
+{
+    for (size_t i = 0; i < r->n; i++)
+        ctl_call_fini(&r->calls[i]);
+    free(r->calls);
+}
+
+static bool
+is_asked(const struct inquiry *q, const struct config_host *h)
+{
+    return gone_asks(&q->gone, h, q->alive[h - q->gone.config->hosts]);
+}
+
+/* Asks the detour-health of the hosts whose words need it or, without words,
+ * of those that are said to be off; ended with round_fini. */
+static struct round
+round_ask(const struct inquiry *q, const struct gone_word *words)
+{
+    const struct config *c = q->gone.config;
+    struct round r = {
+        .calls = text_array(c->nhosts * CONFIG_ADDRESSES_MAX, sizeof *r.calls)};
+
+    for (size_t i = 0; i < c->nhosts; i++) {
+        const struct config_host *at = ctl_health_of(c, &c->hosts[i]);
+        bool asked =
+            words ? is_asked(q, &c->hosts[i]) && gone_needs_health(&words[i])
+                  : gone_is(&q->gone, &c->hosts[i]);
+
+        for (size_t a = 0; asked && a < at->naddresses; a++)
+            r.calls[r.n++] = (struct ctl_call){
+                .address = at->addresses[a],
+                .config = c,
+                .timeout_ms = PICTURE_HOST_TIMEOUT_MS,
+                .max_bytes = CTL_LARGE_REPLY_MAX,
+                .opaque = &c->hosts[i],
+            };
+    }
+    if (ctl_ask(r.calls, r.n) < 0)
+        text_need(NULL);
+    return r;
+}
+
+/* What w's host said at any of its addresses; else why not at the last. */
+static void
+take_status(struct gone_word *w, const struct round *r)
+{
+    w->error = "not asked";
+    for (size_t i = 0; i < r->n; i++) {
+        const struct ctl_call *call = &r->calls[i];
+        bool good = call->status == 200 && call->reply;
+
+        if (call->opaque != w->peer)
+            continue;
+        if (!good && !w->status)
+            w->error = call->error;
+        /* an address may be another host's by mistake: rather the right one */
+        if (good &&
+            (!w->status || field_is(call->reply, "host", w->peer->name)))
+            w->status = call->reply;
+    }
+}
+
+/* What a silent host held for the dead died with its power, so that nobody need
+ * ask about it twice.  A single silent host may need the answer to be fenced. */
+static void
+ask_power(struct inquiry *q, struct gone_word *words)
+{
+    const struct config *c = q->gone.config;
+    const struct config_host *silent[CONFIG_HOSTS_MAX];
+    bool off[CONFIG_HOSTS_MAX] = {0};
+    uint64_t began_ms = clock_ms();
+    size_t n = 0;
+
+    for (size_t i = 0; i < c->nhosts; i++)
+        if (!words[i].proxy && !words[i].status && !q->off[i] &&
+            &c->hosts[i] != c->self &&
+            (is_asked(q, &c->hosts[i]) ||
+             (q->gone.any && words[i].unreachable)))
+            silent[n++] = &c->hosts[i];
+    if (n > 0)
+        ctl_off_ask(q->ctl->off_if, silent, n, off);
+    for (size_t i = 0; i < n; i++)
+        q->off[silent[i] - c->hosts] = off[i];
+    q->power_ms = clock_ms();
+    q->power_took_ms += q->power_ms - began_ms;
+}
+
+/* The control socket needs no certificate, and every release answers there. */
+static void
+ask_own_proxy(const struct config *c, struct ctl_proxy *own)
+{
+    TEXT *path = text_format("%s/proxy.sock", c->rundir);
+    struct ctl_call call = {.socket_path = path};
+
+    if (ctl_ask(&call, 1) < 0)
+        text_need(NULL);
+    if (call.status == 200 && field_is(call.reply, "host", c->self->name))
+        own->answer = json_incref(call.reply);
+    field_print(own->error, sizeof own->error, "%s",
+                call.status == 200 ? "it has another host name" : call.error);
+    ctl_call_fini(&call);
+}
+
+/* proxies has room for all hosts; returns the number in use. */
+static size_t
+ask_proxies(const struct inquiry *q, struct ctl_proxy *proxies)
+{
+    const struct config *c = q->gone.config;
+    FREED const char **luns = text_array(c->nluns, sizeof *luns);
+    size_t nluns = 0, n = 0;
+
+    for (size_t i = 0; i < c->nluns; i++)
+        if (gone_concerns(&q->gone, &c->luns[i]))
+            luns[nluns++] = c->luns[i].name;
+    for (size_t i = 0; i < c->nhosts; i++)
+        if (&c->hosts[i] != c->self && !q->off[i] &&
+            (q->alive[i] || is_asked(q, &c->hosts[i])))
+            proxies[n++].host = &c->hosts[i];
+    ctl_unreachable_ask(c, luns, nluns, proxies, n);
+    if (is_asked(q, c->self)) {
+        proxies[n].host = c->self;
+        ask_own_proxy(c, &proxies[n++]);
+    }
+    return n;
+}
+
+static json_t *
+judge_answers(struct inquiry *q, struct gone_word *words)
+{
+    const struct config *c = q->gone.config;
+    double after_s = (double)(clock_ms() - q->began_ms) / 1000;
+    struct round r = round_ask(q, words);
+    json_t *lines;
+
+    for (size_t i = 0; i < c->nhosts; i++) {
+        take_status(&words[i], &r);
+        words[i].after_s = after_s;
+    }
+    if (q->ctl->off_if &&
+        (!q->power_ms || clock_ms() - q->power_ms >= POWER_INTERVAL_MS))
+        ask_power(q, words);
+    for (size_t i = 0; i < c->nhosts; i++)
+        words[i].off = q->off[i];
+    lines = text_need(gone_lines(&q->gone, words));
+    round_fini(&r);
+    return lines;
+}
+
+static void
+find_unreachable(struct inquiry *q, const struct ctl_proxy *proxies, size_t n,
+                 struct gone_word *words)
+{
+    const struct config *c = q->gone.config;
+    const struct config_host *found[CONFIG_HOSTS_MAX];
+    size_t nfound = ctl_unreachable_hosts(proxies, n, found);
+
+    for (size_t i = 0; i < nfound; i++)
+        words[found[i] - c->hosts].unreachable = true;
+    for (size_t i = 0; i < c->nhosts; i++)
+        if (q->gone.any && (words[i].unreachable || q->off[i]))
+            q->hosts[q->gone.nhosts++] = &c->hosts[i];
+}
+
+static json_t *
+ask_others(struct inquiry *q)
+{
+    const struct config *c = q->gone.config;
+    struct gone_word words[CONFIG_HOSTS_MAX];
+    struct ctl_proxy proxies[CONFIG_HOSTS_MAX] = {0};
+    uint64_t asked_ms = clock_ms();
+    double after_s = (double)(asked_ms - q->began_ms) / 1000;
+    json_t *lines;
+    size_t n;
+
+    if (q->gone.any)
+        q->gone.nhosts = 0;
+    n = ask_proxies(q, proxies);
+    for (size_t i = 0; i < c->nhosts; i++)
+        words[i] = (struct gone_word){.peer = &c->hosts[i],
+                                      .proxy_after_s = after_s,
+                                      .plain = !c->health.cert,
+                                      .alive = q->alive[i]};
+    for (size_t i = 0; i < n; i++) {
+        struct gone_word *w = &words[proxies[i].host - c->hosts];
+
+        w->proxy = proxies[i].answer;
+        w->proxy_error = proxies[i].error;
+        w->failed_ms = proxies[i].failed_ms;
+        w->port_closed = proxies[i].port_closed;
+        w->timed_out = proxies[i].timed_out;
+    }
+    find_unreachable(q, proxies, n, words);
+    lines = judge_answers(q, words);
+    q->fencing = ctl_fence(&q->fence, &q->gone, words, asked_ms, lines);
+    ctl_blocked_lift(c, lines);
+    for (size_t i = 0; i < n; i++)
+        json_decref(proxies[i].answer);
+    return lines;
+}
+
+/* ---- is it off? ---------------------------------------------------------- */
+
+/* One that answers may have come back, which earns a warning.  It is then asked
+ * whether it has fenced its old keys, and holds writes of the other dead ones.
+ * Returns whether any is new. */
+static bool
+hear_living(struct inquiry *q)
+{
+    const struct gone *g = &q->gone;
+    bool news = false;
+    struct round r = round_ask(q, NULL);
+
+    for (size_t i = 0; i < g->nhosts; i++) {
+        const struct config_host *h = g->hosts[i];
+        struct gone_word w = {.peer = h};
+        bool *alive = &q->alive[h - g->config->hosts];
+        const char *what = NULL;
+
+        if (*alive)
+            continue;
+        take_status(&w, &r);
+        if (field_is(w.status, "host", h->name))
+            what = "detour-health";
+        else if (ctl_off_listens(h))
+            what = "proxy";
+        if (what)
+            fprintf(
+                stderr,
+                "detourctl: warning: the %s of %s answers: the result is valid "
+                "only if that host was powered off and has restarted\n",
+                what, h->name);
+        *alive = what != NULL;
+        news |= *alive;
+    }
+    round_fini(&r);
+    return news;
+}
+
+/* ---- telling ------------------------------------------------------------- */
+
+static void
+print_verdict(const struct gone *g, const json_t *lines)
+{
+    fputs(gone_clear(lines) ? "all clear: no other host holds writes of "
+                            : "not clear: do not restart the VMs of ",
+          stdout);
+    if (g->any)
+        fputs("a failed host", stdout);
+    for (size_t i = 0; !g->any && i < g->nhosts; i++)
+        printf("%s%s", i == 0 ? "" : ", ", g->hosts[i]->name);
+    if (g->lun)
+        printf(" on lun %s", g->lun);
+    puts("");
+}
+
+/* What was found out of each. */
+static void
+print_lines(const struct gone *g, const json_t *lines)
+{
+    JSON_EACH(line, lines) {
+        if (g->any && field_true(line, "clear") && !field_has(line, "warning"))
+            continue;
+        printf("peer %s, lun %s: ", field_text(line, "peer"),
+               field_text(line, "lun"));
+        if (!field_true(line, "clear"))
+            printf("not clear: %s; %s\n", field_text(line, "reason"),
+                   field_text(line, "advice"));
+        else if (field_has(line, "warning"))
+            printf("clear, but %s\n", field_text(line, "warning"));
+        else if (field_true(line, "off"))
+            puts("clear: it is powered off");
+        else if (field_true(line, "fenced"))
+            puts("clear: it is fenced");
+        else if (field_has(line, "unverified"))
+            puts("clear, according to plain HTTP: upgrade that host to have "
+                 "its answer authenticated");
+        else
+            puts("clear");
+    }
+}
+
+static json_t *
+names(const struct gone *g, const bool *alive)
+{
+    json_t *array = json_array();
+
+    for (size_t i = 0; i < g->nhosts; i++)
+        if (!alive || alive[g->hosts[i] - g->config->hosts])
+            json_array_append_new(array, json_string(g->hosts[i]->name));
+    return array;
+}
+
+static int
+print_json(const struct inquiry *q, json_t *lines)
+{
+    size_t format = q->ctl->follow ? JSON_COMPACT : JSON_INDENT(2);
+    json_t *all =
+        json_pack("{s:o, s:o, s:b, s:O}", "hosts", names(&q->gone, NULL),
+                  "alive", names(&q->gone, q->alive), "clear",
+                  (int)gone_clear(lines), "lines", lines);
+
+    return ctl_dump(stdout, all, format);
+}
+
+/* While it is waited: what for, whenever that changes. */
+static void
+follow(const struct inquiry *q, const json_t *before, json_t *lines)
+{
+    if (!q->ctl->follow || gone_stale(lines) || json_equal(before, lines))
+        return;
+    if (q->ctl->json)
+        print_json(q, lines);
+    else
+        print_lines(&q->gone, lines);
+    fflush(stdout);
+}
+
+/* ---- the command --------------------------------------------------------- */
+
+/* hosts has room for all that were named.  Returns 0, or the exit status. */
+static int
+understand(struct gone *g, const struct ctl *c,
+           const struct config_host **hosts)
+{
+    TEXT *luns = c->lun ? text_format("%s", c->lun) : NULL;
+    bool concerned = c->any;
+
+    *g = (struct gone){c->config, hosts, .lun = c->lun, .any = c->any};
+    for (int i = 0; i < c->nargs; i++) {
+        const struct config_host *h = config_host(c->config, c->args[i]);
+
+        if (!h)
+            return ctl_fail(c, "%s: no such host in the configuration",
+                            c->args[i]);
+        if (h == c->config->self && c->json)
+            puts("{\"error\": \"self\"}");
+        if (h == c->config->self)
+            return ctl_fail(
+                c, "%s: it is this very host; run the command on another one",
+                h->name);
+        if (!gone_is(g, h))
+            hosts[g->nhosts++] = h;
+    }
+    for (char *rest = luns, *lun; (lun = strsep(&rest, ","));)
+        if (!config_lun(c->config, lun))
+            return ctl_fail(c, "%s: no such LUN in the configuration", lun);
+    for (size_t i = 0; i < c->config->nluns; i++)
+        concerned |= gone_concerns(g, &c->config->luns[i]);
+    if (concerned)
+        return 0;
+    return g->lun ? ctl_fail(c, "%s: not a LUN of that host", g->lun)
+                  : ctl_fail(c, "%s: that host has no LUN", c->args[0]);
+}
+
+/* Asks until it is clear, or there is no time left. */
+static json_t *
+ask_in_time(struct inquiry *q)
+{
+    uint64_t end_ms = q->began_ms + q->ctl->wait_s * (uint64_t)1000, now_ms;
+    json_t *lines = NULL, *before = NULL;
+    bool again, soon;
+
+    ctl_hold_signals();
+    do {
+        json_decref(before);
+        before = lines;
+        lines = ask_others(q);
+        ctl_scrub(lines);
+        now_ms = clock_ms();
+        again = !gone_clear(lines) &&
+                (now_ms < end_ms ||
+                 (q->fencing &&
+                  now_ms < q->began_ms + FENCE_MS + q->power_took_ms) ||
+                 (gone_stale(lines) &&
+                  now_ms < q->began_ms + FRESH_MS + q->power_took_ms));
+        if (q->ctl->wait_s && now_ms >= q->began_ms + ALERT_MS)
+            ctl_blocked_report(&q->gone, lines);
+        if (again)
+            follow(q, before, lines);
+        soon = again && !before && q->gone.any && gone_stale(lines);
+        if (soon)
+            usleep(ASK_SOON_US);
+    } while (again && (soon || ctl_pause(ASK_INTERVAL_S)));
+    json_decref(before);
+    return lines;
+}
+
+static int
+answer(struct inquiry *q)
+{
+    json_auto_t *lines = NULL;
+
+    hear_living(q);
+    lines = ask_in_time(q);
+    /* they may have come back meanwhile */
+    while (q->ctl->wait_s && !q->gone.any && hear_living(q)) {
+        json_decref(lines);
+        lines = ask_in_time(q);
+    }
+    if (q->ctl->force && ctl_blocked_force(q->ctl, lines) != 0)
+        return CTL_CANNOT;
+    /* libvirt and Pacemaker discard the output of a success. */
+    JSON_EACH(line, lines)
+        if (field_has(line, "warning"))
+            syslog(LOG_DAEMON | LOG_WARNING, "peer %s, lun %s: clear, but %s",
+                   field_text(line, "peer"), field_text(line, "lun"),
+                   field_text(line, "warning"));
+    if (!q->ctl->json) {
+        print_lines(&q->gone, lines);
+        print_verdict(&q->gone, lines);
+    } else if (print_json(q, lines) < 0) {
+        return CTL_CANNOT;
+    }
+    return gone_clear(lines) ? CTL_AS_WANTED : CTL_NOT_AS_WANTED;
+}
+
+int
+ctl_gone(struct ctl *c)
+{
+    struct inquiry q = {.ctl = c, .began_ms = clock_ms()};
+
+    q.fence.began_ms = q.began_ms;
+    /* This wait alone must not make the command fail. */
+    q.fence.start_s = MIN(GONE_START_S, MAX(c->wait_s, FENCE_MS / 1000.0) / 2);
+    /* A mistake in detour-health's files must not keep every VM from starting. */
+    c->config = config_last_complete(
+        c->any ? config_load_text : config_load_health, c->config_file, stderr);
+    if (!c->config || understand(&q.gone, c, q.hosts) != 0)
+        return CTL_CANNOT;
+    return answer(&q);
+}

@@ -1,0 +1,540 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* May what ran on a dead host be started elsewhere?
+ *
+ * A write that the dead host had sent to a peer is in one of these places, and
+ * what the peer's proxy says shows each of them:
+ *
+ *   delayed in the network           the session is there, with connections
+ *   unread in the proxy's socket     the same
+ *   read, not submitted              the same
+ *   submitted                        the session is there, unfinished_writes
+ *   given up, the same with a        the same, and orphans
+ *     session that has ended
+ *   failed by the peer's kernel,     unfenced
+ *     perhaps still in the array
+ *   left by a killed proxy           inherited; orphans (as soon as seen)
+ *
+ * The dead host opens no new session, so that an answer that was asked for
+ * after its death and shows none of them holds for good: whatever becomes of
+ * that proxy later, it has nothing of that host.  Hence no state of the proxy
+ * is asked for but "settled", which serving implies: a drained one, or one
+ * that has lost its paths with nothing under way, is as good.  But only one that
+ * registers again fences the writes that its kernel failed.
+ *
+ * An orphan may be another host's; nobody can tell, so it counts.
+ *
+ * A dead host may boot again and open new sessions.  --any therefore judges each
+ * session by itself: a client that has sent a packet on it since the question
+ * was asked is not the one that died before.
+ *
+ * Hosts that cannot answer, or cannot end their writes, are fenced: gone_fence.h.
+ */
+#include "ctl/gone/decide/gone.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "common/link/export.h"
+#include "common/rules.h"
+#include "health/daemon/endpoint.h"
+#include "health/judge/fields.h"
+#include "lun/paths/report.h"
+
+/* An answer may have been made so long before it was asked for; twice, since
+ * two hosts' clocks do not run quite alike. */
+#define SLACK_S (2 * ENDPOINT_SHARED_MS / 1000.0)
+
+#define REASON_MAX 512
+/* A host that has rebooted gets this long to fence its old keys itself. */
+#define OWN_FENCE_S 30
+/* And starts wait this long if no other host succeeds.  On NVMe that can be final. */
+#define FAILED_FENCE_S 300
+
+enum advice {
+    NO_ADVICE,
+    WAIT_OR_OFF,
+    WAIT_OR_CHECK,
+    COMPARE,
+    OTHER_RELEASE,
+    START_OR_OFF,
+    WAIT_OR_UNDRAIN,
+    ASK_AGAIN,
+    CHECK_PORT,
+    START_HEALTH_OR_OFF,
+    RESTORE_OR_FORCE,
+};
+
+static const char *const advice_texts[] = {
+    [WAIT_OR_OFF] = "wait, or power that peer off and add it to the command",
+    [WAIT_OR_CHECK] = "wait, or restore that peer's paths",
+    [COMPARE] = "compare the configurations",
+    [OTHER_RELEASE] = "compare the releases",
+    [START_OR_OFF] =
+        "start its proxy, or power it off and add it to the command",
+    [WAIT_OR_UNDRAIN] =
+        "wait, or restore that peer's paths; undrain it if it is drained",
+    [ASK_AGAIN] = "ask again",
+    [CHECK_PORT] = "ask again, and check what listens on the port of its "
+                   "detour-health",
+    [START_HEALTH_OR_OFF] =
+        "start its detour-health, or power it off and add it "
+        "to the command",
+    [RESTORE_OR_FORCE] = "restore that peer, or power it off and run detourctl "
+                         "gone --any --force",
+};
+
+struct finding {
+    bool clear, stale, off, unverified;
+    char reason[REASON_MAX]; /* why not */
+    enum advice advice;
+};
+
+bool
+gone_is(const struct gone *g, const struct config_host *h)
+{
+    for (size_t i = 0; i < g->nhosts; i++)
+        if (g->hosts[i] == h)
+            return true;
+    return false;
+}
+
+/* May any of the dead but this one (NULL: any at all) have written there? */
+static bool
+concerns_but(const struct gone *g, const struct config_lun *l,
+             const struct config_host *but)
+{
+    for (size_t i = 0; i < g->nhosts; i++)
+        if (g->hosts[i] != but && config_lun_has(l, g->hosts[i]))
+            return true;
+    return false;
+}
+
+static bool
+is_listed(const char *list, const char *name)
+{
+    for (size_t len; *list; list += len + (list[len] == ',')) {
+        len = strcspn(list, ",");
+        if (len == strlen(name) && memcmp(list, name, len) == 0)
+            return true;
+    }
+    return false;
+}
+
+bool
+gone_concerns(const struct gone *g, const struct config_lun *l)
+{
+    if (g->lun && !is_listed(g->lun, l->name))
+        return false;
+    return g->any ? config_lun_has(l, g->config->self)
+                  : concerns_but(g, l, NULL);
+}
+
+/* Is this member of the LUN to be asked about it? */
+static bool
+asks_about(const struct gone *g, const struct config_lun *l,
+           const struct config_host *h, bool alive)
+{
+    if (!gone_concerns(g, l))
+        return false;
+    if (g->any)
+        return !gone_is(g, h) || concerns_but(g, l, h);
+    return alive || (!gone_is(g, h) && concerns_but(g, l, h));
+}
+
+bool
+gone_asks(const struct gone *g, const struct config_host *h, bool alive)
+{
+    for (size_t i = 0; i < g->config->nluns; i++)
+        if (config_lun_has(&g->config->luns[i], h) &&
+            asks_about(g, &g->config->luns[i], h, alive))
+            return true;
+    return false;
+}
+
+/* ---- one peer, one LUN --------------------------------------------------- */
+
+static struct finding __attribute__((format(printf, 2, 3)))
+not_clear(enum advice advice, const char *fmt, ...)
+{
+    struct finding f = {.advice = advice};
+    va_list ap;
+
+    va_start(ap, fmt);
+    vsnprintf(f.reason, sizeof f.reason, fmt, ap);
+    va_end(ap);
+    return f;
+}
+
+static bool
+is_of_dead(const struct gone *g, const json_t *session)
+{
+    for (size_t i = 0; i < g->nhosts; i++)
+        if (field_is(session, "host", g->hosts[i]->name))
+            return true;
+    return false;
+}
+
+/* A list in /status, a count in the direct answer. */
+static double
+connections_of(const json_t *session)
+{
+    return (double)json_array_size(json_object_get(session, "connections")) +
+           field_number(session, "connections", 0);
+}
+
+/* after_s: the answer was made at least this long after the beginning.  Older
+ * proxies do not report silent_s; a connection then counts as a live client. */
+static bool
+is_departed(const struct gone *g, const json_t *session, double after_s)
+{
+    if (!g->any || !rule_kept(RULE_DEPARTED))
+        return is_of_dead(g, session);
+    if (field_has(session, "silent_s"))
+        return field_number(session, "silent_s", after_s + 1) > after_s;
+    return is_of_dead(g, session) || connections_of(session) == 0;
+}
+
+static struct finding
+judge_sessions(const struct gone *g, const json_t *sessions, double after_s)
+{
+    const char *host = NULL;
+    double connections = 0, writes = 0;
+    struct finding f;
+
+    if (!json_is_array(sessions))
+        return not_clear(OTHER_RELEASE,
+                         "its proxy's answer cannot be understood");
+    JSON_EACH(s, sessions) {
+        if (!*field_text(s, "host"))
+            return not_clear(
+                OTHER_RELEASE,
+                "its proxy does not report the hosts of its sessions");
+        if (!is_departed(g, s, after_s))
+            continue;
+        host = field_text(s, "host");
+        connections += connections_of(s);
+        writes += field_number(s, "unfinished_writes", 0);
+    }
+    if (!host)
+        return (struct finding){.clear = true};
+    if (connections == 0)
+        return not_clear(g->any ? WAIT_OR_CHECK : WAIT_OR_OFF,
+                         "%.0f writes of %s have not completed", writes, host);
+    f = not_clear(g->any ? WAIT_OR_CHECK : WAIT_OR_OFF,
+                  "a session of %s is open (%.0f connections, %.0f "
+                  "writes in flight)",
+                  host, connections, writes);
+    f.stale = g->any && after_s < 2 * EXPORT_KEEPALIVE_S;
+    return f;
+}
+
+static const json_t *
+share_of(const json_t *answer, const char *lun)
+{
+    return field_find(json_object_get(answer, "luns"), "lun", lun);
+}
+
+/* Has it waited for what a killed predecessor left?  A release that does not
+ * tell serves only if it has. */
+static bool
+is_settled(const json_t *share)
+{
+    return field_true(share, "settled") ||
+           field_is(share, "state", "serving") ||
+           field_is(share, "state", "draining");
+}
+
+/* It has served no peer since its host booted, or since an orderly restart. */
+static bool
+is_unused(const json_t *share)
+{
+    return !is_settled(share) &&
+           json_is_false(json_object_get(share, "inherited"));
+}
+
+/* Another host then fences it.  The result decides whether VMs may start. */
+static bool
+is_overdue(const json_t *share)
+{
+    return is_unused(share) && field_true(share, "unfenced") &&
+           field_number(share, "idle_s", 0) > OWN_FENCE_S;
+}
+
+static struct finding
+judge_share(const struct gone *g, const json_t *share, double after_s)
+{
+    const json_t *sessions = json_object_get(share, "sessions");
+    const json_t *lun = json_object_get(share, "lun_status");
+    /* null: it could not be opened, and nothing went there */
+    bool unopened = json_is_null(lun) && !is_settled(share);
+    double orphans = unopened ? 0 : field_number(lun, "orphans", -1);
+    struct finding f;
+
+    if (!share)
+        return not_clear(COMPARE, "its proxy does not know the LUN");
+    if (orphans < 0)
+        return not_clear(OTHER_RELEASE,
+                         "its proxy's answer cannot be understood");
+    f = judge_sessions(g, sessions, after_s);
+    if (!f.clear || is_overdue(share))
+        return f;
+    if (field_true(share, "unfenced") && is_unused(share))
+        return not_clear(
+            WAIT_OR_CHECK,
+            "it has restarted, and has not fenced its old keys yet");
+    if (orphans > 0)
+        return not_clear(
+            WAIT_OR_OFF,
+            "%.0f abandoned writes of unknown origin may still reach the LUN",
+            orphans);
+    if (!is_settled(share) && !is_unused(share))
+        return not_clear(
+            WAIT_OR_OFF,
+            "its proxy is %s (%s) and has not served since it started, so "
+            "writes of its predecessor may still reach the LUN",
+            field_text(share, "state"), field_text(share, "reason"));
+    if (field_true(share, "unfenced"))
+        return not_clear(WAIT_OR_UNDRAIN,
+                         "its kernel failed redirected writes that the array "
+                         "may still hold");
+    return f;
+}
+
+/* An older proxy reports only whether it offers the LUN and to how many
+ * sessions.  That exposes an old answer that is sent again. */
+static bool
+legacy_agrees(const json_t *own, const json_t *share)
+{
+    if (!field_has(own, "sessions"))
+        return !field_is(share, "state", "serving");
+    return field_number(own, "sessions", 0) <=
+           (double)json_array_size(json_object_get(share, "sessions"));
+}
+
+static struct finding
+judge_proxy(const struct gone *g, const struct gone_word *w,
+            const json_t *process, const char *lun)
+{
+    const json_t *answer = json_object_get(process, "answer");
+    const json_t *share = share_of(answer, lun);
+    double asked_s = field_number(process, "asked_s", -1);
+    struct finding f;
+
+    if (!field_true(process, "answers"))
+        return not_clear(WAIT_OR_OFF, "its proxy does not answer: %s",
+                         field_text(process, "error"));
+    if (asked_s < 0)
+        return not_clear(OTHER_RELEASE,
+                         "it does not report the age of its proxy's answer");
+    if (!field_is(answer, "process", "proxy") ||
+        !field_is(answer, "host", w->peer->name))
+        return not_clear(COMPARE, "its proxy has another host name");
+    if (asked_s + SLACK_S > w->after_s) {
+        f = not_clear(ASK_AGAIN,
+                      "its proxy's answer is older than the question");
+        f.stale = true;
+        return f;
+    }
+    f = judge_share(g, share, w->after_s - asked_s - SLACK_S);
+    f.unverified = f.clear && w->plain;
+    if (f.unverified && !legacy_agrees(share_of(w->proxy, lun), share)) {
+        f = not_clear(CHECK_PORT, "its proxy contradicts its detour-health");
+        f.stale = true;
+    }
+    return f;
+}
+
+bool
+gone_needs_health(const struct gone_word *w)
+{
+    return w->proxy ? field_true(w->proxy, "legacy") : !w->plain;
+}
+
+static struct finding
+judge_word(const struct gone *g, const struct gone_word *w, const char *lun)
+{
+    const json_t *process;
+
+    if (w->off)
+        return (struct finding){.clear = true, .off = true};
+    if (w->proxy && !gone_needs_health(w))
+        return judge_share(g, share_of(w->proxy, lun), w->proxy_after_s);
+    if (!w->proxy && w->proxy_error && (w->plain || !w->status))
+        return not_clear(START_OR_OFF, "its proxy does not answer: %s",
+                         w->proxy_error);
+    if (!w->status || !gone_needs_health(w))
+        return not_clear(START_HEALTH_OR_OFF,
+                         "its detour-health does not answer: %s", w->error);
+    if (!field_is(w->status, "cluster", g->config->cluster_name) ||
+        !field_is(w->status, "host", w->peer->name))
+        return not_clear(COMPARE, "host %s of cluster %s answers there",
+                         field_text(w->status, "host"),
+                         field_text(w->status, "cluster"));
+    process =
+        field_find(json_object_get(w->status, "processes"), "name", "proxy");
+    if (!process)
+        return not_clear(START_OR_OFF, "no proxy runs there");
+    return judge_proxy(g, w, process, lun);
+}
+
+/* While no other member is unreachable, only known writes delay a VM.  A host
+ * that has booted without paths, or lacks the LUN so far, must not. */
+static struct finding
+judge_known(const struct gone *g, const struct gone_word *w, const char *lun)
+{
+    const json_t *share = share_of(w->proxy, lun);
+
+    if (!share || gone_needs_health(w))
+        return (struct finding){.clear = true};
+    if ((field_true(share, "inherited") || field_true(share, "unfenced")) &&
+        rule_kept(RULE_DEPARTED))
+        return judge_share(g, share, w->proxy_after_s);
+    return judge_sessions(g, json_object_get(share, "sessions"),
+                          w->proxy_after_s);
+}
+
+/* ---- whom to fence ------------------------------------------------------- */
+
+/* Proxies up to 0.4.0 say so only in words. */
+static bool
+retries_registration(const json_t *share)
+{
+    if (field_has(share, "register_failed"))
+        return field_true(share, "register_failed");
+    return strstr(field_text(share, "reason"), "cannot register");
+}
+
+/* A proxy that tries to register is fencing its own keys.  A second fence could
+ * miss a key whose abort is still waiting. */
+static bool
+is_stuck(const json_t *share, bool blocks)
+{
+    if (is_overdue(share))
+        return true;
+    if (field_is(share, "state", "drained"))
+        return blocks && field_has(share, "idle_s");
+    if (!field_is(share, "state", "waiting") || retries_registration(share))
+        return false;
+    /* A host that has booted without paths cannot fence its old keys.  Over
+     * iSCSI they count as orphans.  A proxy without idle_s is too old to tell. */
+    return blocks || (!is_settled(share) && field_has(share, "lun_status") &&
+                      (!field_has(share, "idle_s") ||
+                       field_number(json_object_get(share, "lun_status"),
+                                    "orphans", 0) > 0));
+}
+
+bool
+gone_target_of(const struct gone *g, const struct gone_word *w, const char *lun,
+               const json_t *line, struct gone_target *t)
+{
+    const json_t *share = share_of(w->proxy, lun);
+
+    *t = (struct gone_target){
+        .host = w->peer,
+        .cause = GONE_STUCK,
+        .blocks =
+            line && !field_true(line, "clear") && !field_true(line, "stale"),
+        .rebooted = is_overdue(share) &&
+                    field_number(share, "idle_s", 0) < FAILED_FENCE_S,
+        .off = w->off,
+        .port_closed = w->port_closed,
+        .idle_s = field_number(share, "idle_s", 0),
+    };
+    if (w->proxy)
+        return is_stuck(share, t->blocks);
+    if (!g->any && gone_is(g, w->peer) && (!w->alive || !line)) {
+        t->cause = GONE_OFF;
+        return true;
+    }
+    if (g->any && w->port_closed && !w->unreachable && !w->off && !t->blocks) {
+        t->cause = GONE_UNVERIFIED;
+        return true;
+    }
+    t->cause = w->timed_out || w->off ? GONE_SILENT : GONE_REFUSES;
+    return w->off || (w->unreachable &&
+                      (t->blocks || (g->any && w->peer != g->config->self)));
+}
+
+/* ---- all of them --------------------------------------------------------- */
+
+/* Texts from elsewhere may have been cut within a character. */
+static json_t *
+text_or_null(const char *text)
+{
+    char whole[REASON_MAX - 100]; /* shorter than what was cut before */
+
+    if (!text)
+        return json_null();
+    field_print(whole, sizeof whole, "%s", text);
+    return report_text(whole);
+}
+
+static json_t *
+line_of(const char *peer, const char *lun, const struct finding *f)
+{
+    return json_pack("{s:s, s:s, s:b, s:b, s:b, s:o, s:o, s:o*}", "peer", peer,
+                     "lun", lun, "clear", (int)f->clear, "off", (int)f->off,
+                     "stale", (int)f->stale, "reason",
+                     text_or_null(f->clear ? NULL : f->reason), "advice",
+                     text_or_null(advice_texts[f->advice]), "unverified",
+                     f->unverified ? json_true() : NULL);
+}
+
+json_t *
+gone_clear_line(const char *peer, const char *lun)
+{
+    return line_of(peer, lun, &(struct finding){.clear = true});
+}
+
+json_t *
+gone_lines(const struct gone *g, const struct gone_word *words)
+{
+    json_t *lines = json_array();
+
+    for (size_t i = 0; lines && i < g->config->nluns; i++) {
+        const struct config_lun *l = &g->config->luns[i];
+
+        for (size_t j = 0; j < l->nhosts; j++) {
+            const struct config_host *peer = l->hosts[j];
+            const struct gone_word *w = &words[peer - g->config->hosts];
+            struct finding f;
+
+            if (!asks_about(g, l, peer, w->alive))
+                continue;
+            /* A dead host that has booted answers only for its old keys. */
+            if (!g->any && !concerns_but(g, l, peer) &&
+                !field_true(share_of(w->proxy, l->name), "unfenced"))
+                continue;
+            f = concerns_but(g, l, peer) ? judge_word(g, w, l->name)
+                                         : judge_known(g, w, l->name);
+            /* With --any, no host can be added to the command. */
+            if (g->any &&
+                (f.advice == WAIT_OR_OFF || f.advice == START_OR_OFF ||
+                 f.advice == START_HEALTH_OR_OFF))
+                f.advice = RESTORE_OR_FORCE;
+            field_append(&lines, line_of(peer->name, l->name, &f));
+        }
+    }
+    return lines;
+}
+
+static bool
+all_are(const json_t *lines, const char *key, bool value)
+{
+    JSON_EACH(line, lines)
+        if (field_true(line, key) != value)
+            return false;
+    return true;
+}
+
+bool
+gone_clear(const json_t *lines)
+{
+    return all_are(lines, "clear", true);
+}
+
+bool
+gone_stale(const json_t *lines)
+{
+    return !all_are(lines, "stale", false);
+}

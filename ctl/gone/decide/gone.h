@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* May what ran on a dead host be started elsewhere?  Judged from what the other
+ * hosts say; no I/O, no clock. */
+#ifndef DETOUR_HEALTH_GONE_H
+#define DETOUR_HEALTH_GONE_H
+
+#include <jansson.h>
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "common/config/config.h"
+#include "ctl/gone/decide/gone_fence.h"
+
+/* What is asked. */
+struct gone {
+    const struct config *config;
+    const struct config_host *const *hosts; /* that are off */
+    size_t nhosts;
+    const char *lun; /* only these, separated by commas; or NULL */
+    /* Ask about every client that has gone or restarted, on this host's LUNs.
+     * hosts are then the unreachable ones, which may include this one. */
+    bool any;
+};
+
+/* What one of the others said. */
+struct gone_word {
+    const struct config_host *peer;
+    /* Its proxy's own answer, authenticated and made since the beginning
+     * (ctl_proxies.h); NULL: none.  Unless it is "legacy", it alone counts. */
+    const json_t *proxy;
+    const char *proxy_error; /* why there is none */
+    double proxy_after_s;    /* how long after the beginning it was asked for */
+    bool plain; /* detour-health speaks plain HTTP: anybody may have answered */
+    const json_t *status; /* its detour-health's /status; NULL: none */
+    const char *error;    /* why there is none; else not looked at */
+    double after_s;       /* how long after the beginning it was asked for */
+    bool off;             /* so it was since the beginning, and kept nothing */
+    bool alive;           /* said to be off, and was heard */
+    bool unreachable;     /* ctl_unreachable.h */
+    bool timed_out;       /* its proxy, at every address */
+    bool port_closed;     /* the host is up, but no proxy listens */
+    uint64_t failed_ms;   /* when there was no answer; or 0 */
+};
+
+/* gone_is - is this host one of those that are off? */
+bool gone_is(const struct gone *g, const struct config_host *h);
+
+/* gone_concerns - is this LUN asked about, and one of those hosts a member? */
+bool gone_concerns(const struct gone *g, const struct config_lun *l);
+
+/* gone_asks - is this host to be asked about any LUN?  alive: if it is one of
+ * those that are off, it was heard all the same. */
+bool gone_asks(const struct gone *g, const struct config_host *h, bool alive);
+
+/* gone_needs_health - does the answer of this peer's detour-health matter? */
+bool gone_needs_health(const struct gone_word *w);
+
+/* gone_lines - one for each LUN and each other member of it, also those that
+ * are alive, since they may hold what the other dead ones wrote:
+ *
+ *   {"peer", "lun", "clear", "off", "stale", "reason", "advice"}
+ *
+ * A peer is clear for a LUN when its proxy, asked since the beginning, has no
+ * session of those hosts, no write that was given up and may still come, and
+ * has waited for what a killed predecessor left; or when it is off, and what it
+ * held with it.  stale: its word is older than the beginning and counts for
+ * nothing, ask again.  reason and advice are null when it is clear.
+ *
+ * With g->any, a session counts unless its client has shown since the beginning
+ * that it is alive, even if it is idle.  Peers that do not answer, and
+ * abandoned writes of unknown origin, count only while another member of the LUN
+ * is unreachable.
+ *
+ * An answer over plain HTTP counts only for a peer whose proxy has shown that
+ * it lacks the direct query, and only if it agrees with what that proxy does
+ * report.  Such a line has "unverified": true.
+ *
+ * shapes:  words holds one for each host of the configuration, in its order
+ * errors:  NULL when there is no memory
+ * owns:    a new reference
+ */
+json_t *gone_lines(const struct gone *g, const struct gone_word *words);
+
+/* gone_clear_line - a new line that is clear; NULL without memory. */
+json_t *gone_clear_line(const char *peer, const char *lun);
+
+/* gone_target_of - may w's host have writes in the array that only a fence by
+ * another host ends?  If so, *t describes it, but for seen_s.
+ *
+ * shapes:  line is that host's line for the LUN, or NULL if it has none
+ */
+bool gone_target_of(const struct gone *g, const struct gone_word *w,
+                    const char *lun, const json_t *line, struct gone_target *t);
+
+/* gone_clear - is every line clear?  Also when there is none. */
+bool gone_clear(const json_t *lines);
+
+/* gone_stale - is any line stale? */
+bool gone_stale(const json_t *lines);
+
+#endif

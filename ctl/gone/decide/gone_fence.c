@@ -1,0 +1,306 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* When detourctl gone has hosts fenced, and by which proxy. */
+#include "ctl/gone/decide/gone_fence.h"
+
+#include <math.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "common/rules.h"
+#include "health/judge/fields.h"
+
+#define NEVER_S ((double)INFINITY)
+
+/* What all proxies together know about a target. */
+struct facts {
+    bool key, fenced;
+    bool was_off;    /* at the last fence */
+    bool heard_here; /* lately, by the proxy of this host */
+    double heard_s, unfinished_s;
+};
+
+static const json_t *
+answer_of(const struct gone_view *v, size_t member)
+{
+    const json_t *answer = v->answers[member];
+    const char *id = field_text(answer, "id");
+
+    return *id && *v->id && strcmp(id, v->id) != 0 ? NULL : answer;
+}
+
+static bool
+fence_is(const json_t *answer, const char *state)
+{
+    return field_is(json_object_get(answer, "fence"), "state", state);
+}
+
+static double
+fence_age_s(const json_t *answer)
+{
+    return fence_is(answer, "done")
+               ? field_number(json_object_get(answer, "fence"), "age_s",
+                              NEVER_S)
+               : NEVER_S;
+}
+
+/* The answer with the last completed fence of all targets, or NULL. */
+static const json_t *
+last_fence(const struct gone_view *v)
+{
+    const json_t *last = NULL;
+
+    for (size_t i = 0; i < LUN_MEMBERS_MAX; i++)
+        if (fence_age_s(answer_of(v, i)) < fence_age_s(last))
+            last = answer_of(v, i);
+    return last;
+}
+
+static struct facts
+facts_of(const struct gone_view *v, size_t fencer, size_t target)
+{
+    struct facts f = {.heard_s = NEVER_S, .unfinished_s = NEVER_S};
+
+    for (size_t i = 0; i < LUN_MEMBERS_MAX; i++) {
+        const json_t *h =
+            json_array_get(json_object_get(answer_of(v, i), "hosts"), target);
+
+        f.key |= i == fencer && field_true(h, "key");
+        f.was_off |= field_true(h, "off") && answer_of(v, i) == last_fence(v);
+        f.heard_here |=
+            i == v->self && field_number(h, "heard_s", NEVER_S) < v->quiet_s;
+        f.fenced |= field_true(h, "fenced");
+        f.heard_s = MIN(f.heard_s, field_number(h, "heard_s", NEVER_S));
+        f.unfinished_s =
+            MIN(f.unfinished_s, field_number(h, "unfinished_s", NEVER_S));
+    }
+    return f;
+}
+
+static int
+fitness(const json_t *answer)
+{
+    if (!json_is_array(json_object_get(answer, "hosts")) ||
+        field_has(answer, "unable"))
+        return field_has(answer, "unable");
+    return (field_true(answer, "ready") ? 4 : 2) + fence_is(answer, "running");
+}
+
+/* All askers choose the same proxy.  Two would each see the other take a key,
+ * and reset the LUN. */
+static size_t
+choose_fencer(const struct gone_view *v)
+{
+    size_t best = 0;
+
+    for (size_t i = 1; i < LUN_MEMBERS_MAX; i++)
+        if (fitness(answer_of(v, i)) > fitness(answer_of(v, best)))
+            best = i;
+    return best;
+}
+
+enum need {
+    NEED_NONE,
+    NEED_UNCLEAR, /* it was heard a moment ago, and may be heard again */
+    NEED_FENCE,
+};
+
+/* One heartbeat after the question can be a dead host's last, which the network has
+ * delayed.  It takes a later one, or the host's refusal of our connection. */
+static bool
+is_alive(const struct gone_view *v, const struct gone_target *t,
+         const struct facts *f)
+{
+    if (t->port_closed)
+        return f->heard_s <= v->after_s;
+    return f->heard_s < t->first_heard_s;
+}
+
+static enum need
+unless_heard(const struct gone_view *v, const struct gone_target *t,
+             const struct facts *f)
+{
+    if (is_alive(v, t, f))
+        return NEED_NONE;
+    return f->heard_s < v->quiet_s ? NEED_UNCLEAR : NEED_FENCE;
+}
+
+/* Does the fence of fence_s ago fall short because of this target?  One that
+ * has no key counts too, since it may have written through another target. */
+static enum need
+need_of(const struct gone_view *v, const struct gone_target *t,
+        const struct facts *f, double fence_s)
+{
+    /* Perhaps only its proxy is stopped, or only this host cannot reach it. */
+    bool may_be_well =
+        t->cause == GONE_REFUSES || (t->cause == GONE_SILENT && !f->heard_here);
+
+    if (may_be_well && !t->blocks && v->ntargets == 1 && isinf(fence_s))
+        return unless_heard(v, t, f);
+    if (isinf(fence_s) || (t->cause == GONE_OFF && f->key))
+        return NEED_FENCE;
+    if (t->cause == GONE_STUCK)
+        return t->idle_s < fence_s ? NEED_FENCE : NEED_NONE;
+    return f->heard_s < fence_s ? unless_heard(v, t, f) : NEED_NONE;
+}
+
+/* Is there a sign that writes have outlived the target's key? */
+static bool
+is_in_doubt(const struct gone_target *t, const struct facts *f, double fence_s)
+{
+    return f->unfinished_s < fence_s ||
+           (t->cause == GONE_STUCK && t->blocks && !f->key && !f->fenced &&
+            t->idle_s < fence_s);
+}
+
+/* May a target other than this one have died since the last fence? */
+static bool
+other_may_have_died(const struct gone_view *v, size_t fencer, size_t target)
+{
+    for (size_t i = 0; i < v->ntargets; i++) {
+        struct facts f = facts_of(v, fencer, i);
+        bool lives =
+            v->targets[i].cause == GONE_STUCK || f.heard_s <= v->after_s;
+
+        if (i != target && !lives && (!f.was_off || f.key))
+            return true;
+    }
+    return false;
+}
+
+static double
+spacing_s(const struct gone_view *v)
+{
+    double repeats =
+        field_number(json_object_get(last_fence(v), "fence"), "repeats", 0);
+
+    return clock_patience_ms(GONE_SPACING_MS,
+                             (unsigned)MIN(MAX(repeats, 0), 32),
+                             GONE_SPACING_MOST_MS) /
+           1000.0;
+}
+
+static bool
+is_only_silent(const struct gone_target *t)
+{
+    return (t->cause == GONE_SILENT || t->cause == GONE_REFUSES) && !t->off;
+}
+
+/* Is this host's own network the likelier cause? */
+static bool
+is_isolated(const struct gone_view *v)
+{
+    size_t silent = 0;
+
+    for (size_t i = 0; i < v->ntargets; i++)
+        silent += is_only_silent(&v->targets[i]);
+    return v->alone && silent > 1;
+}
+
+/* The step towards a fence, unless that could stall a host that is well. */
+static enum gone_step
+unless_costly(const struct gone_view *v, enum gone_step step,
+              struct gone_decision *d)
+{
+    for (size_t i = 0; i < v->ntargets && !v->cheap; i++) {
+        if (!is_only_silent(&v->targets[i]) || !facts_of(v, d->fencer, i).key)
+            continue;
+        d->spared = i;
+        if (!v->targets[i].blocks)
+            return GONE_SPARED;
+        if (is_isolated(v))
+            return GONE_ALONE;
+    }
+    return step;
+}
+
+static enum gone_step
+step_for_targets(const struct gone_view *v, double fence_s,
+                 struct gone_decision *d)
+{
+    double patience_s = is_isolated(v) ? GONE_ALONE_S : GONE_PATIENCE_S;
+    enum need need = NEED_NONE;
+    bool keys = false, early = false, carried = false;
+
+    for (size_t i = 0; i < v->ntargets; i++) {
+        const struct gone_target *t = &v->targets[i];
+        struct facts f = facts_of(v, d->fencer, i);
+        bool doubt = is_in_doubt(t, &f, fence_s);
+
+        if (t->cause == GONE_UNVERIFIED) {
+            d->spared = i;
+            return GONE_SPARED;
+        }
+        need = MAX(need, doubt ? NEED_FENCE : need_of(v, t, &f, fence_s));
+        early |= f.key && t->cause != GONE_OFF && t->seen_s < patience_s;
+        /* A host that is heard lives, and its proxy may only be busy. */
+        early |= t->cause == GONE_SILENT && f.heard_s <= v->after_s &&
+                 t->seen_s < 2 * GONE_PATIENCE_S;
+        early |= doubt && t->seen_s < GONE_PATIENCE_S;
+        keys |= f.key;
+        carried |= f.key && t->blocks && t->cause != GONE_STUCK &&
+                   other_may_have_died(v, d->fencer, i);
+        d->keyless |= doubt;
+    }
+    if (!keys && !d->keyless)
+        return GONE_ORDER; /* it costs one reading of the keys */
+    if (need == NEED_NONE && carried && fence_s < spacing_s(v))
+        return GONE_SPACED;
+    if (need == NEED_NONE && !carried)
+        return isinf(fence_s) ? GONE_NOTHING : GONE_FENCED;
+    return unless_costly(
+        v, need == NEED_UNCLEAR || early ? GONE_WATCH : GONE_ORDER, d);
+}
+
+/* If its plugins are heard, the proxy either follows at once or was stopped. */
+static bool
+may_be_booting(const struct gone_view *v, size_t fencer, size_t target)
+{
+    struct facts f = facts_of(v, fencer, target);
+    double quiet_s = isinf(f.heard_s) ? v->uptime_s : f.heard_s;
+
+    return v->targets[target].port_closed && f.key && quiet_s < GONE_REBOOT_S &&
+           v->after_s < v->start_s &&
+           v->targets[target].runs_s < GONE_PATIENCE_S;
+}
+
+bool
+gone_fence_has_heard(const struct gone_view *v, size_t target)
+{
+    return facts_of(v, choose_fencer(v), target).heard_s <= v->after_s;
+}
+
+struct gone_decision
+gone_fence_decide(const struct gone_view *v)
+{
+    struct gone_decision d = {.fencer = choose_fencer(v)};
+    const json_t *answer = answer_of(v, d.fencer);
+    double fence_s = fence_age_s(last_fence(v));
+
+    if (v->returned) {
+        d.step = fence_is(answer, "running") ? GONE_RUNNING : GONE_NOTHING;
+    } else if (v->incomplete && v->incomplete_s < GONE_ANSWERS_S &&
+               v->after_s < fence_s) {
+        d.step = GONE_WATCH;
+    } else if (v->ntargets == 0 || fitness(answer) == 0) {
+        d.step = GONE_NOTHING;
+    } else if (fence_s <= v->after_s || !rule_kept(RULE_GONE_FENCE)) {
+        d.step = GONE_FENCED;
+    } else if (field_has(answer, "unable")) {
+        d.step = GONE_FAILED;
+        d.why = field_text(answer, "unable");
+        d.refused = true;
+    } else if (fence_is(answer, "failed")) {
+        d.step = GONE_FAILED;
+        d.why = field_text(json_object_get(answer, "fence"), "error");
+    } else if (fence_is(answer, "running")) {
+        d.step = GONE_RUNNING;
+    } else {
+        d.step = step_for_targets(v, fence_s, &d);
+        if ((d.step == GONE_SPARED || d.step == GONE_NOTHING) &&
+            may_be_booting(v, d.fencer, d.spared)) {
+            d.step = GONE_STARTING;
+            d.plugins_run = gone_fence_has_heard(v, d.spared);
+        }
+    }
+    return d;
+}

@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* detourctl can-host: would a VM lose its route to a shutdown that has begun?
+ *
+ * A refused migration makes Pacemaker stop the VM.  So whatever is unknown, or
+ * may pass by itself, is no reason to refuse.  Only a LUN without local paths
+ * costs a query to a peer. */
+#include "common/control/shutdown.h"
+#include "ctl/base/commands.h"
+#include "ctl/base/ctl_proxies.h"
+#include "ctl/show/ctl_cluster.h"
+#include "ctl/system/text.h"
+#include "health/judge/fields.h"
+#include "health/judge/outlook.h"
+
+/* The status of each process of that host that responds. */
+static json_t *
+ask_processes(struct ctl *c, const struct config_host *host)
+{
+    json_t *answers = json_array();
+    json_auto_t *status = NULL;
+
+    if (host == c->config->self)
+        ctl_gather(c, true, false);
+    else
+        status = ctl_cluster_ask_host(c->config, host, "/status", stderr);
+    for (size_t i = 0; i < c->n; i++)
+        json_array_append(answers, c->calls[i].reply);
+    JSON_EACH(process, json_object_get(status, "processes"))
+        if (field_true(process, "answers"))
+            json_array_append(answers, json_object_get(process, "answer"));
+    return answers;
+}
+
+static bool
+is_shutting_down(const struct config *c, const char *peer, const char *lun)
+{
+    struct ctl_proxy proxy = {.host = config_host(c, peer)};
+    json_auto_t *answer = NULL;
+
+    if (proxy.host == c->self)
+        return shutdown_phase(c->rundir) != SHUTDOWN_NONE;
+    if (proxy.host)
+        ctl_proxies_ask(c, &lun, 1, &proxy, 1);
+    answer = proxy.answer;
+    return field_true(json_array_get(json_object_get(answer, "luns"), 0),
+                      "shutting_down");
+}
+
+/* A peer that is shutting down, if all of the plugin's routes are; else NULL.
+ * staying collects the other peers, so that each is asked once. */
+static const char *
+leaving_route(const struct config *c, const json_t *plugin, json_t *staying)
+{
+    const char *leaving = NULL;
+
+    if (outlook_has_paths(plugin))
+        return NULL;
+    JSON_EACH(peer, json_object_get(plugin, "peers")) {
+        if (!field_is(peer, "state", "ready"))
+            continue;
+        leaving = field_text(peer, "host");
+        if (text_has(staying, leaving) ||
+            !is_shutting_down(c, leaving, field_text(plugin, "lun"))) {
+            text_add(staying, "%s", leaving);
+            return NULL;
+        }
+    }
+    return leaving;
+}
+
+int
+ctl_can_host(struct ctl *c)
+{
+    json_auto_t *staying = json_array();
+    json_auto_t *answers = NULL;
+    const char *name = c->nargs > 0 ? c->args[0] : NULL;
+    const struct config_host *host;
+
+    if (!c->config)
+        return ctl_fail(c, "it needs the configuration");
+    host = name ? config_host(c->config, name) : c->config->self;
+    if (!host)
+        return ctl_fail(c, "%s: no such host in the configuration", name);
+    if (c->lun && !config_lun(c->config, c->lun))
+        return ctl_fail(c, "%s: no such LUN in the configuration", c->lun);
+    answers = ask_processes(c, host);
+    if (json_array_size(answers) == 0)
+        return ctl_fail(c, "no status of %s", host->name);
+    JSON_EACH(plugin, answers) {
+        const struct config_lun *l =
+            config_lun(c->config, field_text(plugin, "lun"));
+        const char *peer = l && (!c->lun || strcmp(c->lun, l->name) == 0)
+                               ? leaving_route(c->config, plugin, staying)
+                               : NULL;
+
+        if (peer) {
+            printf("VMs would stall on %s: its last route to LUN %s is "
+                   "through %s, which is shutting down\n",
+                   host->name, l->name, peer);
+            return CTL_NOT_AS_WANTED;
+        }
+    }
+    return CTL_AS_WANTED;
+}
