@@ -25,8 +25,11 @@ health/daemon   lun/ health/
 plugin/incident
 plugin/route/   lun/ plugin/incident plugin/route/
 plugin/io       lun/ plugin/route/
+plugin/front    lun/ plugin/io plugin/route/
+plugin/socket   lun/ plugin/front plugin/io plugin/route/ plugin/ublk
+plugin/ublk     lun/ plugin/front plugin/io plugin/route/
+plugin/vhost    lun/ plugin/front plugin/io plugin/route/
 plugin          lun/ plugin/
-plugin/vhost    lun/ plugin/
 proxy/          lun/ proxy/
 device
 ctl/            lun/ health/ ctl/
@@ -75,7 +78,10 @@ stacks='
 lun/paths lun/open lun/block lun/block/io lun/block/watch lun/block/key \
     lun/block/disks lun/block/machine lun/block/base lun/iscsi lun/registration \
     lun/lun_fence lun/reservation lun lun/keys lun/helper lun/disk
-plugin/route plugin/route/peers plugin/route/gate plugin/route/decide
+plugin plugin/socket plugin/ublk plugin/vhost plugin/front plugin/io plugin/route \
+    plugin/route/peers plugin/route/gate plugin/route/decide plugin/incident
+ctl ctl/route ctl/lun ctl/show ctl/gone ctl/settled ctl/gone/decide ctl/init ctl/check \
+    ctl/prove ctl/nexus ctl/base ctl/system
 proxy proxy/transmit proxy/share
 '
 
@@ -117,13 +123,13 @@ includes() {
     grep -r --include='*.[ch]' "^#include \"$1/" "$1" | awk -F'[:"]' '{ print $1, $3 }'
 }
 
-for directory in lun plugin/route proxy; do
+for directory in ctl lun plugin proxy; do
     found=$(calls $directory)
     is "no call in $directory runs against the order" "$(upward <<<"$found")" ""
     check "the same calls are found if they are reversed" \
         test -n "$(awk 'NF { print $2, $1 }' <<<"$found" | upward)"
 done
-for directory in lun/block plugin/route proxy; do
+for directory in ctl lun/block plugin proxy; do
     is "no include in $directory runs against the order" \
         "$(includes $directory | upward)" ""
     is "and none reaches the state of another directory" \
