@@ -570,8 +570,44 @@ client_gone(const struct request *q)
     return nbdkit_nanosleep(0, 0) < 0;
 }
 
+/* A range of the LUN, in bytes. */
+struct span {
+    uint64_t offset, count;
+};
+
+/* The whole blocks that cover a range.  nbdkit's filters ignore the minimum that
+ * detour_block_size announces.  The LUN's size is a multiple of that minimum. */
+static struct span
+whole_blocks(uint64_t offset, uint64_t count)
+{
+    uint32_t block_size = router_block_size(door_enter());
+    uint64_t first, end;
+
+    door_leave();
+    if (block_size == 0)
+        return (struct span){offset, count};
+    first = offset / block_size;
+    end = (offset + count + block_size - 1) / block_size;
+    return (struct span){first * block_size, (end - first) * block_size};
+}
+
+static void
+log_failure(const struct request *q, int e)
+{
+    char text[REQUEST_COMPLAINT_MAX];
+    const char *advice = "";
+
+    if (!request_complaint(parameters.lun_name, q, e, text))
+        return;
+    if (e == -EINVAL && whole_blocks(q->offset, q->count).count != q->count)
+        advice = "; the request is not aligned to the LUN's blocks: add "
+                 "--filter=blocksize as the last filter, see EXAMPLES in "
+                 "nbdkit-detour-plugin(1)";
+    nbdkit_error("%s%s", text, advice);
+}
+
 static int
-run(void *client, enum lun_op op, void *data, uint32_t count, uint64_t offset,
+run(void *client, enum lun_op op, void *data, uint64_t count, uint64_t offset,
     uint32_t flags)
 {
     const bool no_hole = op == LUN_ZERO && !(flags & NBDKIT_FLAG_MAY_TRIM);
@@ -586,7 +622,6 @@ run(void *client, enum lun_op op, void *data, uint32_t count, uint64_t offset,
         .client = client,
     };
     struct router *r = door_enter();
-    char text[REQUEST_COMPLAINT_MAX];
     int e = request_run(r, &q, parameters.lun->timers.queue_limit);
 
     door_leave();
@@ -594,8 +629,7 @@ run(void *client, enum lun_op op, void *data, uint32_t count, uint64_t offset,
         last_reply_take_turn();
     if (e == 0)
         return 0;
-    if (request_complaint(parameters.lun_name, &q, e, text))
-        nbdkit_error("%s", text);
+    log_failure(&q, e);
     nbdkit_set_error(e == -ECANCELED ? ESHUTDOWN : wire_errno(-e));
     return -1;
 }
@@ -604,7 +638,24 @@ static int
 detour_pread(void *handle, void *buf, uint32_t count, uint64_t offset,
              uint32_t flags)
 {
-    return run(handle, LUN_READ, buf, count, offset, flags);
+    const struct span whole = whole_blocks(offset, count);
+    char *blocks;
+    int result;
+
+    if (whole.count == count)
+        return run(handle, LUN_READ, buf, count, offset, flags);
+    blocks = malloc(whole.count);
+    if (!blocks) {
+        nbdkit_error("lun %s: unaligned read: out of memory",
+                     parameters.lun_name);
+        nbdkit_set_error(ENOMEM);
+        return -1;
+    }
+    result = run(handle, LUN_READ, blocks, whole.count, whole.offset, flags);
+    if (result == 0)
+        memcpy(buf, blocks + (offset - whole.offset), count);
+    free(blocks);
+    return result;
 }
 
 static int
@@ -646,8 +697,9 @@ static int
 detour_extents(void *handle, uint32_t count, uint64_t offset, uint32_t flags,
                struct nbdkit_extents *extents)
 {
+    const struct span whole = whole_blocks(offset, count);
     struct lun_extent ext[EXTENTS_MAX];
-    int n = request_extents(door_enter(), offset, count, ext,
+    int n = request_extents(door_enter(), whole.offset, whole.count, ext,
                             (flags & NBDKIT_FLAG_REQ_ONE) ? 1 : EXTENTS_MAX);
 
     (void)handle;
@@ -656,6 +708,7 @@ detour_extents(void *handle, uint32_t count, uint64_t offset, uint32_t flags,
         nbdkit_set_error(-n);
         return -1;
     }
+    offset = whole.offset; /* nbdkit drops what lies before the request */
     for (int i = 0; i < n; i++) {
         uint32_t type =
             ext[i].hole ? NBDKIT_EXTENT_HOLE | NBDKIT_EXTENT_ZERO : 0;

@@ -39,7 +39,7 @@ lines() { wc -l <"$LAB_DIR/log/plugin-a-vm"; }
 before=$(lines)
 is "each of many bad requests is refused" "$(ask a '
 for i in range(2000):
-    try: h.pread(1, 0)
+    try: h.pwrite(b"x", 0)
     except nbd.Error: continue
     raise Exception("served")')" ok
 check "and few of them are in the log" test $(($(lines) - before)) -lt 60
