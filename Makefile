@@ -41,13 +41,13 @@ named     = $(if $(T),$(sort $(foreach w,$(T),$(call matching,$(w),$(1)))),$(1))
 # test whose package cannot be installed is skipped.  Each goal builds in
 # parallel, but the goals run one after the other.
 IN_LAB     := check-faults ghosts harm harm-mutants soak tour asan tsan check-valgrind
-INSTALLING := $(IN_LAB) check check-deploy check-all model model-large demo fault lab \
+INSTALLING := $(IN_LAB) check check-deploy check-all model model-large demo play fault lab \
               bench lint fuzz
 ifneq ($(and $(filter 0,$(MAKELEVEL)),$(filter $(INSTALLING),$(GOALS))),)
 
 NAMED_TIERS = $(shell grep -s '^. tier: ' $(call named,$(SCRIPTS)) </dev/null | \
 	        sed -E 's/.*. tier: |;.*//g')
-PURPOSES   := $(filter check demo model bench lint fuzz,$(GOALS:model-large=model)) \
+PURPOSES   := $(filter check demo play model bench lint fuzz,$(GOALS:model-large=model)) \
               $(if $(filter $(IN_LAB) bench,$(GOALS)),check faults) \
               $(if $(filter harm harm-mutants soak tour fault,$(GOALS)),harm) \
               $(if $(filter soak fault,$(GOALS))$(findstring soak,$(T)),soak) \
@@ -107,7 +107,7 @@ MINIMUM      := 'libcurl >= 7.66' 'libmicrohttpd >= 0.9.71' 'libnbd >= 1.12' \
                 'liburing >= 2.3' 'nbdkit >= 1.30' 'openssl >= 3.0' \
                 'jansson >= 2.11' 'gnutls >= 3.6'
 
-WITHOUT_DEPS := clean help format shellcheck deps deb rpm dist
+WITHOUT_DEPS := clean help scenarios format shellcheck deps deb rpm dist
 # What builds unit tests needs their library too; a host that runs detour should
 # not have to install it, since servers come with the other tests' packages.
 UNIT_TESTED  := $(filter tests check check-all asan tsan check-valgrind,$(GOALS))
@@ -250,11 +250,13 @@ help:
 	@echo '                (V=1: print each command; ISCSI=0: without libiscsi)'
 	@echo 'make demo       a SAN and three hosts in network namespaces: lose'
 	@echo '                paths, a peer, a network, under a verifying load'
+	@echo 'make play       that cluster with a prompt: cause the faults yourself'
 	@echo 'make check      unit and CLI tests, and a failover; needs no root'
 	@echo '                (T="WORD...": the tests of any tier with these names)'
 	@echo 'make check-faults  fault scenarios, random seeds and guests'
 	@echo 'make check-deploy  Ansible, Pacemaker, libvirt, Prometheus, packages'
 	@echo 'make check-all  these three, and make model'
+	@echo 'make scenarios  list the fault scenarios (T="WORD...": those that mention one)'
 	@echo 'make fault      every fault scenario in full, with real VMs; a table'
 	@echo 'make lab        a SAN and three hosts with kernel multipath, in guests'
 	@echo '                (T="NAME...", LATE=N, LAB_SLOW=N on a busy machine)'

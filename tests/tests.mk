@@ -167,6 +167,14 @@ demo:
 	@$(MAKE) --silent all $(TOOLS)
 	@BUILD=$(abspath $(BUILD)) tests/demo/demo
 
+.PHONY: play scenarios
+play:
+	@echo 'Building detour and the tools of the lab'
+	@$(MAKE) --silent all $(addprefix $(BUILD)/tests/tools/,agent array ask witness)
+	@BUILD=$(abspath $(BUILD)) tests/demo/play
+scenarios:
+	@tests/list-scenarios $(T)
+
 # The search for wrong data: SEEDS= seeds from SEED= on, with BACKEND=iscsi,
 # kernel or ublk.  harm-mutants leaves out each rule, or those of T="RULE...".
 HARM = BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) tests/harm/harm \
