@@ -150,7 +150,7 @@ static const struct command {
     {"prune", ctl_prune, 1, 1, 0, false,
      .help = {"LUN", "remove the keys of hosts that have left", "prune vmstore",
               NULL}},
-    {"release", ctl_release, 1, HOSTS_MAX, 0, false,
+    {"release", ctl_release, 1, HOSTS_MAX, DRY_RUN, false,
      .help = {"LUN [HOST...]",
               "remove keys and reservation; HOSTs are powered off",
               "release vmstore h3", NULL}},

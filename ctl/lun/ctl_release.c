@@ -214,13 +214,29 @@ give_back(const struct leave *l, struct lun *lun)
 }
 
 static int
+list_keys(const struct ctl *c, struct lun *lun)
+{
+    struct lun_keys keys = {0};
+    bool reserved = false;
+    int err = ctl_reserve_look(lun, &reserved, &keys, clock_ms() + LUN_MS);
+
+    if (err && err != -EOPNOTSUPP) /* without reservations there are none */
+        return ctl_fail(c, "%s: %s", c->lun, lun_error_text(err));
+    printf("%s: %s\n", c->lun, reserved ? "reserved" : "not reserved");
+    for (size_t i = 0; i < keys.n; i++)
+        printf("%s: key %016" PRIx64 "\n", c->lun, keys.keys[i]);
+    return reserved || keys.n > 0 ? CTL_NOT_AS_WANTED : CTL_AS_WANTED;
+}
+
+static int
 leave(struct leave *l)
 {
+    const bool dry_run = l->ctl->dry_run;
     struct lun_options opt = configured_lun(l->ctl->config, l->lun, "release");
     struct lun *lun;
     int result;
 
-    if (!is_unused(l)) {
+    if (!dry_run && !is_unused(l)) {
         printf("%s: not released\n", l->lun->name);
         return CTL_NOT_AS_WANTED;
     }
@@ -228,13 +244,14 @@ leave(struct leave *l)
     opt.fence = LUN_FENCE_PR; /* there may be keys of an earlier time */
     /* Others may write to a LUN that is not reserved: it must stay so. */
     opt.reserve = LUN_RESERVE_MANUAL;
-    (void)reserve_file_remove(opt.statedir, opt.name);
+    if (!dry_run)
+        (void)reserve_file_remove(opt.statedir, opt.name);
     lun = lun_create(&opt);
     if (!lun)
         return ctl_fail(l->ctl, "%s: %s", l->lun->name, strerror(errno));
-    result = give_back(l, lun);
+    result = dry_run ? list_keys(l->ctl, lun) : give_back(l, lun);
     lun_destroy(lun, clock_ms() + 1000);
-    if (result != CTL_AS_WANTED)
+    if (dry_run || result != CTL_AS_WANTED)
         return result;
     (void)reserve_file_remove(opt.statedir, opt.name);
     if (l->lun->nhosts > 1)

@@ -36,6 +36,8 @@ done
 start_plugin a
 check "a VM writes" qemu-io -f raw -c "write 0 4k" \
     "nbd+unix:///?socket=$(socket a)"
+check "a dry run lists the keys" release 1 "^disk: key de7004d002" disk --dry-run
+check "and leaves the reservation" release 1 "^disk: reserved" disk --dry-run
 check "while this host uses it" release 1 "a: plugin-disk-vm.sock is running here" disk
 stop_plugin a
 stop_proxy a
@@ -64,6 +66,7 @@ sed 's/^number = 77/number = 78/' "$LAB_DIR/a/detour.conf" >"$LAB_DIR/other.conf
 check "another cluster's keys stay" release 2 "de7004d.* belongs to another cluster" \
     --config "$LAB_DIR/other.conf" disk c
 check "given back, c being off" release 0 "no keys and no reservation" disk c
+check "a dry run finds nothing" release 0 "^disk: not reserved$" disk --dry-run
 check "a plain initiator writes" plain_write
 check "there is nothing to give back any more" release 0 "no key" disk c
 check "no LUN" release 2 "x: not a LUN of this host" x
