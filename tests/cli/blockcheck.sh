@@ -132,6 +132,10 @@ passes "a saved history is judged again" --judge "$LAB_DIR/a"
 fails_with "a history that is none" 2 ".*line 1: " --judge "$tool"
 passes "what is there agrees with the history" --verify-only \
     --judge "$LAB_DIR/a" "$server"
+perl -pe 's/^(\S+ \w+\.\d+) (\d+) (\d+)/join " ", $1, $2 + (1 << 50), $3 + (1 << 50)/e' \
+    "$LAB_DIR/a" >"$LAB_DIR/ahead"
+passes "also if the writer's clock is ahead" --verify-only \
+    --judge "$LAB_DIR/ahead" "$server"
 dd if=/dev/zero of="$LAB_DIR/disk" bs=1M seek=3 count=1 conv=notrunc \
     status=none
 fails_with "what is there does not" 1 "[0-9]+ units hold what they cannot" \

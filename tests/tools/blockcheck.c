@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "tests/blockcheck/ruling.h"
@@ -81,7 +82,8 @@ static const char usage[] =
     "                        LUN together, when the hosts are one machine's\n"
     "                        (they share CLOCK_MONOTONIC); --replay\n"
     "  --verify-only         write nothing: read the range, or what --judge's\n"
-    "                        files cover, and judge that\n"
+    "                        files cover, and judge that; they may be\n"
+    "                        from one other machine\n"
     "  --story LINES         of a fault's story (40)\n"
     "  --help\n"
     "\n"
@@ -528,15 +530,45 @@ verdict(void)
     return 0;
 }
 
+/* The histories were saved before the requests from `first' on began.  Another
+ * machine's clock may say otherwise. */
+static void
+order_after_histories(size_t first)
+{
+    uint64_t latest_ns = 0, earliest_ns = UINT64_MAX;
+
+    for (size_t i = 0; i < b.trace.nrequests; i++) {
+        const struct request *r = &b.trace.requests[i];
+
+        if (i < first)
+            latest_ns =
+                MAX(latest_ns, r->end_ns == NEVER ? r->start_ns : r->end_ns);
+        else
+            earliest_ns = MIN(earliest_ns, r->start_ns);
+    }
+    if (earliest_ns > latest_ns)
+        return;
+    for (size_t i = first; i < b.trace.nrequests; i++) {
+        struct request *r = &b.trace.requests[i];
+
+        r->start_ns += latest_ns - earliest_ns + 1;
+        if (r->end_ns != NEVER)
+            r->end_ns += latest_ns - earliest_ns + 1;
+    }
+}
+
 static void
 load_and_look(void)
 {
+    const size_t saved = b.trace.nrequests;
     char why[WHY];
 
     learn_export();
     settle_range();
     new_writer();
     scan();
+    if (b.verify_only)
+        order_after_histories(saved);
     broken(why);
     if (why[0] != '\0' || b.verify_only)
         return;
