@@ -176,6 +176,7 @@ CTL       := $(BUILD)/detourctl
 HEALTH    := $(BUILD)/detour-health
 DEVICE    := $(BUILD)/detour-device
 KEEPER    := $(BUILD)/detour-keeper
+BLOCKCHECK := $(BUILD)/tests/tools/blockcheck
 PROGRAMS  := $(PLUGIN) $(PROXY) $(CTL) $(HEALTH) $(DEVICE) $(KEEPER)
 PODS      := $(foreach d,$(PARTS) deploy docs,$(call below,$(d),*.[1578].pod))
 PAGES     := $(patsubst %.pod,$(BUILD)/man/%,$(notdir $(PODS)))

@@ -4,6 +4,7 @@
 PLUGINDIR = $(DESTDIR)$(shell pkg-config --variable=plugindir nbdkit)
 SBINDIR  ?= $(PREFIX)/sbin
 SHARE     = $(DESTDIR)$(PREFIX)/share
+SITE_TEST = $(PREFIX)/libexec/detour/site-test
 # Installed paths keep working: OLD:NEW, for pages of earlier releases.
 MOVED     = arrays:san multipath:san devices:attaching-vms status:api \
             failures:guarantees scale:operations performance:operations \
@@ -12,6 +13,7 @@ MOVED     = arrays:san multipath:san devices:attaching-vms status:api \
             design:internals/design fencing:internals/fencing code:internals/code
 # Scripts that print the version: installed, they report the commit as well.
 STAMPED   = $(SBINDIR)/detour-pki $(SBINDIR)/detour-move-vm $(SBINDIR)/detour-fix-pool \
+            $(SITE_TEST)/detour-site-test \
             $(PREFIX)/lib/nagios/plugins/check_detour $(PREFIX)/share/detour/vm-hook \
             $(addprefix $(or $(filter /usr/bin,$(SBINDIR)),/usr/sbin)/,\
               detour-vm-hook fence_detour)
@@ -20,6 +22,9 @@ install: all
 	install -D -m 755 $(PLUGIN) $(PLUGINDIR)/nbdkit-detour-plugin.so
 	install -D -m 755 -t $(DESTDIR)$(SBINDIR) \
 	  $(PROXY) $(DEVICE) $(KEEPER) $(HEALTH) $(CTL) deploy/detour-pki
+	install -D -m 755 -t $(DESTDIR)$(SITE_TEST) $(BLOCKCHECK) deploy/site-test/detour-site-test
+	install -D -m 644 -t $(DESTDIR)$(SITE_TEST)/site_test deploy/site-test/site_test/*.py
+	ln -sfr $(DESTDIR)$(SITE_TEST)/detour-site-test $(DESTDIR)$(SBINDIR)
 	install -D -m 644 -t $(SHARE)/bash-completion/completions \
 	  deploy/completion/detourctl
 	install -D -m 644 -t $(SHARE)/zsh/site-functions deploy/completion/_detourctl

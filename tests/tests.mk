@@ -53,6 +53,11 @@ $(BUILD)/tests/tools/%: $(BUILD)/tests/tools/%.o $(LIBS) $(TOOL_LIBS)
 	  -Wl,--start-group $(LIBS) $(TOOL_LIBS) -Wl,--end-group \
 	  $(call pkg_libs,$(filter-out nbdkit,$(DEPS_all)))
 
+# Is installed with detour-site-test.
+all: $(BLOCKCHECK)
+$(BLOCKCHECK): $(BLOCKCHECK).o $(BUILD)/libblockcheck.a
+	$(call step,LD) $(LINK) -o $@ $^ $(call pkg_libs,libnbd)
+
 $(BUILD)/tests/tools/%.so: $(BUILD)/tests/tools/%.o
 	$(call step,LD) $(LINK) -shared -o $@ $<
 

@@ -12,7 +12,8 @@ unset MAKEFLAGS MAKELEVEL BUILD
 version=$(sed -n 's/^VERSION *:= *//p' Makefile)
 
 is "the scripts, man pages and debian/changelog have the Makefile's version" \
-    "$({ for script in detour-{pki,move-vm,fix-pool} check_detour ha/{lun,VirtualDomain} proxmox/notify; do
+    "$({ for script in detour-{pki,move-vm,fix-pool} check_detour ha/{lun,VirtualDomain} proxmox/notify \
+            site-test/detour-site-test; do
             timeout 60 "deploy/$script" --version | grep . || echo "$script fails"
         done
         sed -sn '/^=head1 VERSION/,/^=/p' ./*/*.pod | grep -oE '[a-z]+ [0-9]+(\.[0-9]+)+'

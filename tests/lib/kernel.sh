@@ -126,6 +126,10 @@ kernel_mac() {
 
 # kernel_system HOST - prints the options for its memory, root and first process.
 kernel_system() {
+    kernel_bare_system
+}
+
+kernel_bare_system() {
     printf '%s\n' "mem=${KERNEL_MEMORY:-384M}" rootflags=/ "init=$LAB_TOP/tests/lib/kernel-init"
 }
 

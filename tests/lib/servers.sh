@@ -95,6 +95,7 @@ server_new() (
 )
 
 kernel_system() {
+    [[ $1 != gw ]] || { kernel_bare_system && return; } # the gateway of nvme.sh
     [[ -e $LAB_DIR/machine-$1 ]] || server_new "$1" >>"$LAB_DIR/log/init-$1" 2>&1 || return 1
     printf '%s\n' "mem=$SERVER_MEMORY" "rootflags=$LAB_RUN/root-$1" init=/lib/systemd/systemd \
         systemd.show_status=no systemd.default_timeout_start_sec=300 net.ifnames=0 "${SERVER_OPTIONS[@]}"

@@ -167,7 +167,7 @@ sub setup {
         $stage->('Drill a failover on each node', \&drill),
         $stage->('Check each node', \&check),
     ) or return;
-    print "\nStorage $name is set up. Now cut one node's paths: no drill shows what else needs the SAN.\n";
+    print "\nStorage $name is set up. Now run detour-site-test: a drill leaves the paths up.\n";
 }
 
 1;

@@ -60,7 +60,7 @@ change_to() {
     restarts=$(upgrade_commands "")
     check "$2" on_all "$2"
     is "all packages are $1" "$(on_all "dpkg-query --show '*detour*'" | cut -f 2 | uniq -c | xargs)" \
-        "15 $(dpkg-deb --field "$LAB_DIR/$1"/detour-tools_*.deb Version)"
+        "$((3 * $(find "$LAB_DIR/$1" -name '*.deb' | wc -l))) $(dpkg-deb --field "$LAB_DIR/$1"/detour-tools_*.deb Version)"
     version=$(on h1 "detourctl --version" | cut -d ' ' -f 2)
     for node in "${CLUSTER[@]}"; do
         step "$node" "${restarts#*;}"

@@ -1,0 +1,119 @@
+# SPDX-License-Identifier: BSD-3-Clause
+"""What the test has changed on this host, and undoing it.
+
+Each change is recorded before it is made.  Each part of undo() may find its work done, and
+none depends on another host.
+"""
+import json
+import os
+import time
+from collections.abc import Callable
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+
+from . import instance
+from .spare import Spare
+from .system import RUN, Problem, attempt, attribute, run
+
+RECORD = RUN / "changes.json"
+RESTORE_TRIES = 3
+TURN_S = 8  # for one host to release the LUN, before the next one tries
+RELEASE_S = 120  # for the paths to return, and for the other hosts to stop
+
+
+@dataclass
+class Changes:
+    host: str = ""
+    hosts: list[str] = field(default_factory=list)
+    wwid: str = ""  # set once the test may have written to that LUN
+    queued: bool = False  # its multipath device queued I/O without paths
+    offline: list[str] = field(default_factory=list)  # the state files of SCSI disks
+    restore: str = ""  # the user's command, while it is due
+
+    def save(self) -> None:
+        new = RECORD.with_suffix(".new")
+        with open(os.open(new, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:
+            json.dump(asdict(self), file)
+        new.rename(RECORD)
+
+    # ---- paths ----------------------------------------------------------------
+
+    def take_offline(self, states: list[Path]) -> None:
+        """A disk that is not running is left alone, and so stays as it is afterwards."""
+        running = [state for state in states if attribute(state) == "running"]
+        self.offline += map(str, running)
+        self.save()
+        for state in running:
+            state.write_text("offline\n")
+
+    def run_command(self, option: str, command: str) -> None:
+        status, output = attempt("env", f"DETOUR_HOST={self.host}", "sh", "-c", command)
+        if status != 0:
+            raise Problem(f"the command of {option} failed with status {status}{output and ': '}{output[-500:]}")
+
+    def cut(self, option: str, command: str, restore: str) -> None:
+        self.restore = restore
+        self.save()
+        self.run_command(option, command)
+
+    def restore_paths(self) -> None:
+        failed = []
+        for state in map(Path, self.offline):
+            try:
+                if attribute(state) == "offline":
+                    state.write_text("running\n")
+            except OSError as error:
+                failed.append(f"{state}: {error.strerror}")
+        if failed:
+            raise Problem("; ".join(failed))
+        if self.restore:
+            self.run_command("--restore", self.restore)
+        self.offline, self.restore = [], ""
+
+    # ---- undoing ----------------------------------------------------------------
+
+    def insist_on_paths(self) -> None:
+        for tries_left in reversed(range(RESTORE_TRIES)):
+            try:
+                return self.restore_paths()
+            except Problem as error:
+                if not tries_left:
+                    raise Problem(f"THE PATHS ARE STILL CUT; restore them by hand: {error}") from error
+                time.sleep(5)
+
+    def clear_lun(self) -> None:
+        """release refuses while another host's proxy serves, so the last host to stop succeeds."""
+        others = [host for host in self.hosts if host != self.host]
+        turn = time.monotonic() + TURN_S * min(self.hosts.index(self.host), 4)
+        end = turn + RELEASE_S
+        why = "it still has keys"
+        while time.monotonic() < end:
+            try:
+                if not instance.keys():
+                    foreign = Spare(self.wwid).erase_loads()
+                    break
+                if time.monotonic() >= turn:
+                    why = instance.ctl("release", instance.LUN, *others)[1]
+            except (Problem, OSError) as error:
+                why = str(error)
+            time.sleep(2)
+        else:
+            raise Problem(f"cannot clear the spare LUN; another test on it will do that: {why}")
+        if foreign is not None:
+            raise Problem(f"the spare LUN has unknown data at byte {foreign}, which was left there")
+
+    def restore_queueing(self) -> None:
+        Spare(self.wwid).set_queueing(True)
+
+
+def undo(complain: Callable[[str], None]) -> None:
+    """The paths come first: VMs may wait for them, and a process may be unable to exit without them."""
+    if not RECORD.exists():
+        return
+    changes = Changes(**json.loads(RECORD.read_text()))
+    parts = [changes.insist_on_paths, instance.stop, changes.clear_lun]
+    for part in parts + ([changes.restore_queueing] if changes.queued else []):
+        try:
+            part()
+        except Exception as error:  # whatever it is, the other parts must run
+            complain(str(error))
