@@ -397,6 +397,25 @@ draw_busy(void)
         draw_start(add(one_in(2) ? PATH_FAULTS : ANY_FAULT), load);
 }
 
+/* One link, one host or a shared port keeps losing commands or holding writes.
+ * Other faults strike while the hosts compare their evidence, or later. */
+static void
+draw_links(void)
+{
+    static const enum fault_kind kinds[] = {LOSSY, LOSSY, LOSE, HANG};
+    uint64_t victim = one_in(4) ? peer : focus, length = between(10, 70);
+    struct fault *bad =
+        place(BIT(kinds[dice(COUNT(kinds))]),
+              one_in(4) ? BIT(site.hosts) - 1 : victim, SECOND, length);
+
+    if (bad->kind == LOSE || one_in(2))
+        bad->paths = BIT(dice(site.paths));
+    if (victim == peer)
+        place(BIT(UNPLUG) | BIT(REDIRECT), focus, 0, between(5, 60));
+    for (unsigned n = dice(3); n > 0; n--)
+        add(ANY_FAULT)->start = between(5, 30);
+}
+
 /* Fibre Channel has no pings, so Linux gives up a path soon only if the fabric
  * reports its loss. */
 static void
@@ -435,7 +454,8 @@ story_draw(void)
                                           [STORIES_RECURRING] = draw_recurring,
                                           [STORIES_SILENCE] = draw_silence,
                                           [STORIES_VIEWS] = draw_views,
-                                          [STORIES_BUSY] = draw_busy};
+                                          [STORIES_BUSY] = draw_busy,
+                                          [STORIES_LINKS] = draw_links};
     unsigned host = dice(site.hosts);
     /* A cluster that has been calm for a minute asks less often. */
     uint64_t start = dice(1000) * MS + (one_in(40) ? 65 * SECOND : 0);

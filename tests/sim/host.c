@@ -58,13 +58,15 @@ word_for_aborts(void)
 static void
 write_proof(struct host *h)
 {
+    const char *vendor = site_is_scst() ? "SCST_BIO" : "SIM";
     char text[200];
 
     snprintf(
-        text, sizeof text, "%s\t%s\t0001\t%s\t2027-01-01%s%s\n",
-        site.transport == NVME ? "NVMe" : "SIM", site.spdk ? "SPDK" : "ARRAY",
+        text, sizeof text, "%s\t%s\t0001\t%s\t2027-01-01%s%s%s\n",
+        site.transport == NVME ? "NVMe" : vendor, site.spdk ? "SPDK" : "ARRAY",
         site.preempt == PREEMPT_PARTIAL ? "fit+reset" : "fit",
         site.transport == SCSI && !site_needs_reset() ? "\tpath-fence" : "",
+        site.preempt == PREEMPT_REFUSED ? "\tplain-preempt" : "",
         word_for_aborts());
     fs_put(h, STATEDIR "/arrays", S_IFREG | 0644, text);
 }

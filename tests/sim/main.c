@@ -166,6 +166,9 @@ report(const struct result *r)
            longest(r->longest[CONTROL], hit), longest(r->longest[DETOUR], ~hit),
            longest(r->longest[CONTROL], ~hit));
     printf(" excess=%.2f", excess(r));
+    printf(" frozen=%.1f control_frozen=%.1f others_frozen=%.1f",
+           longest(r->frozen[DETOUR], hit), longest(r->frozen[CONTROL], hit),
+           longest(r->frozen[DETOUR], ~hit));
     printf(" failovers=%u fences=%u own_fences=%u new_keys=%u resets=%u",
            r->failovers, r->fences, r->own_fences, r->new_keys, r->resets);
     printf(" reconnects=%u", r->reconnects);

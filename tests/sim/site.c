@@ -3,7 +3,7 @@
 #include "tests/sim/site.h"
 
 #define NUMBER_MAX 1000000
-#define CHANCES    8
+#define CHANCES    9
 
 struct site site;
 
@@ -18,16 +18,16 @@ static struct setting {
     unsigned *value;
     const char *help;
     struct chance draws[CHANCES]; /* the first is the default */
-    const char *words[8];         /* by value; none for a number */
+    const char *words[9];         /* by value; none for a number */
     bool pinned;
 } settings[] = {
 #define SETTING(member, text) #member, &site.member, text, .draws =
 #define NO_YES                .words = {"no", "yes"}
     /* clang-format off */
     {SETTING(stories, "the kind of story to draw")
-     {{0, 33}, {1, 43}, {2, 12}, {3, 4}, {4, 6}, {5, 2}, {6, 6}, {7, 6}},
+     {{0, 33}, {1, 43}, {2, 12}, {3, 4}, {4, 6}, {5, 2}, {6, 6}, {7, 6}, {8, 3}},
      .words = {"day", "disaster", "hard", "lasting", "recurring", "silence",
-               "views", "busy"}},
+               "views", "busy", "links"}},
     {SETTING(load, "writes of a few sectors or many pages, or many slow zeroes")
      {{0, 6}, {1, 2}, {2, 1}}, .words = {"small", "pages", "zeroes"}},
     {SETTING(hosts, "2 to 32")
@@ -109,6 +109,9 @@ static struct setting {
     {SETTING(capacity, "in an overload, a LUN's commands, times the hosts")
      {{3}}},
     {SETTING(iops, "the limit of throttle") {{20}}},
+    {SETTING(loss, "lossy loses one command in so many") {{10}}},
+    {SETTING(idle_luns, "NVMe: further namespaces that nobody uses, up to 16")
+     {{0, 2}, {7, 1}}},
     {SETTING(lends, "the front end lends its buffers, as all but nbdkit's do")
      {{1, 4}, {0, 1}}, NO_YES},
     /* clang-format on */
@@ -154,6 +157,8 @@ static const struct leaning {
     {LOADED(queue_depth), {{32, 4}, {4, 1}, {128, 1}}},
     {LOADED(window), {{128, 3}, {32, 1}}},
     {LOADED(slow_ms), {{2500, 3}, {400, 1}, {1200, 2}, {7000, 1}}},
+    {&site.stories, STORIES_LINKS, &site.hosts, {{2, 2}, {3, 6}, {4, 1}}},
+    {&site.stories, STORIES_LINKS, &site.loss, {{10, 1}, {30, 1}, {100, 1}}},
     {&site.load, LOAD_ZEROES, &site.plugins, {{1, 1}, {2, 3}, {3, 1}}},
 };
 
@@ -183,6 +188,8 @@ is_in_range(const unsigned *value, unsigned long n)
         {&site.window, 1, NUMBER_MAX},
         {&site.capacity, 1, NUMBER_MAX},
         {&site.iops, 1, NUMBER_MAX},
+        {&site.loss, 1, NUMBER_MAX},
+        {&site.idle_luns, 0, 16},
     };
 
     for (size_t i = 0; i < COUNT(ranges); i++)
@@ -255,7 +262,8 @@ must_be_default(const unsigned *value, unsigned drawn)
                value == &site.aborts || value == &site.dev_loss_s ||
                (value == &site.alua && drawn == ALUA_STANDBY) ||
                (value == &site.preempt && drawn != PREEMPT_FAILS);
-    return value == &site.spdk || (value == &site.adisc && !site_has_fc()) ||
+    return value == &site.spdk || value == &site.idle_luns ||
+           (value == &site.adisc && !site_has_fc()) ||
            (value == &site.preempt && drawn == PREEMPT_PARTIAL && !site.proven);
 }
 

@@ -21,7 +21,8 @@ enum {
     STORIES_RECURRING,
     STORIES_SILENCE,
     STORIES_VIEWS,
-    STORIES_BUSY
+    STORIES_BUSY,
+    STORIES_LINKS
 };
 enum {
     LOAD_SMALL,
@@ -71,8 +72,8 @@ extern struct site {
     unsigned noop_s, fast_io_fail_s, dev_loss_s, polling_s;
     unsigned io_us, cache, pr_ms, pr_in_ms, pr_order;
     unsigned aborts, no_task, abort_ms, preempt, aptpl, spdk;
-    unsigned luns, loops, lends;
-    unsigned depth, queue_depth, window, slow_ms, capacity, iops;
+    unsigned luns, idle_luns, loops, lends;
+    unsigned depth, queue_depth, window, slow_ms, capacity, iops, loss;
 } site;
 
 /* site_pin - take a setting, "NAME=VALUE".  false: there is no such. */
@@ -90,6 +91,13 @@ static inline bool
 site_has_fc(void)
 {
     return site.transport == SCSI && site.initiator == INITIATOR_FC;
+}
+
+static inline bool
+site_is_scst(void)
+{
+    return site.transport == SCSI && site.pr_order == PR_EXCLUSIVE &&
+           site.aborts == ABORTS_SILENT;
 }
 
 static inline bool

@@ -54,12 +54,12 @@ static const struct {
     [MIGRATE] = {"migrate", "a VM completes its requests, and moves"},
     [KILL_VM] = {"kill-vm", "a VM is killed, and starts again"},
     [BURST] = {"burst", "a VM keeps 200 writes in flight, slow on any host"},
-    [HEAVY] = {"heavy", "all writes are slow"},
+    [HEAVY] = {"heavy", "all writes and flushes are slow"},
     [OVERLOAD] = {"overload", "the same, with TASK SET FULL beyond capacity="},
     [TAIL] = {"tail", "one read or write in 30 is slow, as in a RAID rebuild"},
     [THROTTLE] = {"throttle", "QoS: a host's reads and writes queue for iops="},
     [REJECT] = {"reject", "they all get BUSY; NVMe holds them"},
-    [LOSSY] = {"lossy", "one in ten of them is lost"},
+    [LOSSY] = {"lossy", "one of them in loss= is lost"},
     [CALM] = {"calm", "nothing happens"},
 };
 

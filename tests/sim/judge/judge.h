@@ -25,6 +25,7 @@ extern struct result {
     char text[400];
     uint64_t hash, duration;
     uint64_t longest[LUNS][HOSTS_MAX]; /* DETOUR stands for all of its LUNs */
+    uint64_t frozen[LUNS][HOSTS_MAX];  /* time with a request over 2 s old */
     uint64_t spared_wait;              /* on the LUNs that no fault names */
     unsigned spared_failovers;
     unsigned most_aborted; /* how often fences have aborted one write */

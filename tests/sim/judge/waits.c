@@ -7,6 +7,7 @@
 
 #define TICK          (100 * MS)
 #define CONTROL_DEPTH 8
+#define NOTICEABLE    (2 * SECOND)
 
 uint64_t waits_since_ms, control_burst_ended;
 
@@ -18,13 +19,27 @@ static struct control_host {
         reopened[PATHS_MAX]; /* the connection after one that detour closed */
 } controls[HOSTS_MAX];
 
+/* The waits of a host's requests overlap, and count once. */
+static void
+note_frozen(const struct host *h, unsigned side, uint64_t began)
+{
+    static uint64_t counted[LUNS][HOSTS_MAX];
+    uint64_t from = MAX(began + NOTICEABLE, counted[side][h->index]);
+
+    if (now <= from)
+        return;
+    result->frozen[side][h->index] += now - from;
+    counted[side][h->index] = now;
+}
+
 void
 waits_note(const struct host *h, unsigned lun, uint64_t began)
 {
-    uint64_t *longest =
-        &result->longest[lun == CONTROL ? CONTROL : DETOUR][h->index];
+    unsigned side = lun == CONTROL ? CONTROL : DETOUR;
+    uint64_t *longest = &result->longest[side][h->index];
 
     began = MAX(MAX(began, h->booted), STORY_START + waits_since_ms * MS);
+    note_frozen(h, side, began);
     if (now > began)
         *longest = MAX(*longest, now - began);
     if (now > began && lun != CONTROL && story_spares(lun))

@@ -175,7 +175,8 @@ is_on_cable(const struct task *t)
 static bool
 is_lost(const struct task *t)
 {
-    if (task_suffers(t, LOSSY) && t->command.op <= OP_WRITE && one_in(10))
+    if (task_suffers(t, LOSSY) && t->command.op <= OP_WRITE &&
+        one_in(site.loss))
         return true;
     if (site_has_fc())
         return t->path->faults[LOSE] || is_on_cable(t) ||

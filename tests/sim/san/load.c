@@ -56,6 +56,8 @@ load_delay(const struct task *t)
     bool heavy = task_suffers(t, HEAVY) || task_suffers(t, OVERLOAD);
     uint64_t time = 0;
 
+    if (t->command.op == OP_FLUSH && heavy)
+        return site.slow_ms * MS;
     if (t->command.op > OP_WRITE)
         return 0;
     if ((heavy && t->command.op == OP_WRITE) ||

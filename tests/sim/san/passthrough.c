@@ -284,7 +284,7 @@ sg_io(struct node d, struct sg_io_hdr *h)
     else if (o == GOOD && c.op == OP_INQUIRY && h->cmdp[1])
         give(h, &page, sizeof page);
     else if (o == GOOD && c.op == OP_INQUIRY)
-        give(h, INQUIRY_DATA, sizeof INQUIRY_DATA - 1);
+        give(h, INQUIRY_DATA, INQUIRY_SIZE);
     free(c.reply);
     return 0;
 }

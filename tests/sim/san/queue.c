@@ -23,8 +23,8 @@ static struct queue {
     bool refused;    /* the same for a unit attention */
     unsigned fulls;
     uint64_t last_full, last_raised;
-    uint64_t spent;
-    unsigned answers, errors, sectors;
+    uint64_t spent, spent_writing;
+    unsigned answers, errors, timeouts, sectors, writes;
 } queues[HOSTS_MAX][PATHS_MAX][LUNS];
 
 static struct queue *
@@ -129,6 +129,18 @@ in_flight(const struct path *p, unsigned lun, bool only_requests)
     return n;
 }
 
+static unsigned
+writes_in_flight(const struct path *p, unsigned lun)
+{
+    unsigned n = 0;
+    struct task *t;
+
+    TAILQ_FOREACH(t, &tasks, entry)
+        n += t->path == p && t->command.lun == lun && task_is_connected(t) &&
+             t->command.id && t->command.op == OP_WRITE;
+    return n;
+}
+
 void
 counters_add(const struct task *t)
 {
@@ -137,7 +149,13 @@ counters_add(const struct task *t)
     if (t->command.lun == CONTROL || !task_is_connected(t))
         return;
     q->answers++;
-    q->errors += t->outcome != GOOD || !t->answered;
+    q->errors += t->answered && t->outcome != GOOD;
+    q->timeouts += !t->answered;
+    if (t->command.id && t->command.op == OP_WRITE && t->answered &&
+        t->outcome == GOOD) {
+        q->writes++;
+        q->spent_writing += now - t->command.began;
+    }
     q->spent += t->command.id ? now - t->sent : 0;
     if (q->refused)
         wake(t->path);
@@ -162,8 +180,15 @@ counters_read(const struct path *p, unsigned lun, const char *name)
     if (strcmp(name, "device/device_blocked") == 0)
         return q->refused || q->pushed_back ? "3" : "0";
     if (strcmp(name, "stat") == 0)
-        sprintf(text, "0 0 0 0 0 0 %u 0 %u 0 %u", q->sectors,
-                in_flight(p, lun, true), (unsigned)(q->spent / MS));
+        sprintf(text, "0 0 0 0 %u 0 %u %u %u 0 %u", q->writes, q->sectors,
+                (unsigned)(q->spent_writing / MS), in_flight(p, lun, true),
+                (unsigned)(q->spent / MS));
+    else if (strcmp(name, "inflight") == 0)
+        sprintf(text, "%u %u",
+                in_flight(p, lun, true) - writes_in_flight(p, lun),
+                writes_in_flight(p, lun));
+    else if (strcmp(name, "device/iotmo_cnt") == 0)
+        sprintf(text, "%#x", q->timeouts);
     else if (strcmp(name, "device/device_busy") == 0)
         sprintf(text, "%u", in_flight(p, lun, false));
     else if (strcmp(name, "device/queue_depth") == 0)

@@ -111,6 +111,8 @@ controller_in(const char *name)
 static const char *
 of_map(unsigned lun, const char *name)
 {
+    unsigned nsid;
+
     ATTRIBUTE("dev", print("%u:%u", MAP_MAJOR, lun));
     ATTRIBUTE("size", "134217728");
     ATTRIBUTE("queue/physical_block_size", "512");
@@ -132,12 +134,14 @@ of_map(unsigned lun, const char *name)
               site.selector == ROUND_ROBIN ? "round-robin" : "numa");
     ATTRIBUTE("device/model", site.spdk ? "SPDK" : "ARRAY");
     ATTRIBUTE("device/firmware_rev", "0001");
-    if (controller_in(name) && strcmp(strrchr(name, '/'), "/stat") == 0)
-        return counters_read(controller_in(name),
-                             (unsigned)(strrchr(name, '/')[-1] - '1'), "stat");
-    return controller_in(name)
-               ? of_controller(controller_in(name), strrchr(name, '/') + 1)
-               : NULL;
+    if (!controller_in(name))
+        return NULL;
+    if (sscanf(name, CONTROLLER "%*u/nvme0c%*un%u/", &nsid) == 1 &&
+        strcmp(strrchr(name, '/'), "/ana_state") != 0)
+        return nsid > site.luns ? NULL
+                                : counters_read(controller_in(name), nsid - 1,
+                                                strrchr(name, '/') + 1);
+    return of_controller(controller_in(name), strrchr(name, '/') + 1);
 }
 
 /* returns: the part after the device's directory, or NULL */
@@ -172,8 +176,7 @@ sysfs_open(const char *path)
         struct vpd_83 page = vpd_83_of(d.lun);
 
         ATTRIBUTE("device/vpd_pg83", open_bytes(page.bytes, sizeof page));
-        ATTRIBUTE("device/inquiry",
-                  open_bytes(INQUIRY_DATA, sizeof INQUIRY_DATA - 1));
+        ATTRIBUTE("device/inquiry", open_bytes(INQUIRY_DATA, INQUIRY_SIZE));
     }
     text = d.path ? of_disk(d.path, d.lun, name) : of_map(d.lun, name);
     return text ? open_bytes(text, strlen(text)) : fail_with(ENOENT);
@@ -208,6 +211,9 @@ sysfs_list(const char *path, struct listing *l)
                     : controller_in(name) == p)
                 listing_add(l, "%s", p->names[lun]);
         }
+        for (unsigned i = 1; i <= site.idle_luns && controller_in(name) == p;
+             i++)
+            listing_add(l, "nvme0c%un%u", p->index, LUNS_MAX + i);
         if (site.transport == NVME && strcmp(name, "device") == 0)
             listing_add(l, "nvme%u", p->index);
     }

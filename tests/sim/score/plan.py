@@ -20,6 +20,7 @@ SETS = {
     "degraded": "an event during an unrepaired fault",
     "drawn": "drawn disasters",
     "busy": "load alone, and one event under load",
+    "links": "lasting faults of a link that stays up",
 }
 SIZES = (3, 8, 32)
 
@@ -66,6 +67,19 @@ LOADS = [
 BACKGROUNDS = ["luns=2 tail+20", "luns=2 overload+20", "luns=2 burst:1%1@4+1"]
 UNDER_LOAD = [*SINGLE, "stall:1%1+3", "reject:1+15", "lossy:1+15"]
 
+# Each host sends as many requests as its control, unless a story has another think_ms.
+ONE_HOST = [
+    # one link
+    "lossy:1/0+300", "think_ms=1000 loss=20 lossy:1/0+120", "lose:1/0+120",
+    "tail+90 loss=30 lossy:1/0+90",
+    # all its links
+    "loss=10 lossy:1+90", "hang:1+90",
+    # a link of the serving peer
+    "unplug:1+90 loss=30 lossy:PEER/0@2+85",
+]
+ALL_HOSTS = ["lossy/0+120", "think_ms=1000 loss=20 lossy/0+120", "hang+60", "hang/0+60"]
+LINKS = ["think_ms=100 loss=100 " + story for story in ONE_HOST + ALL_HOSTS]
+
 DRAWN = ["disaster"] * 4 + ["day"] * 3 + ["hard", "lasting", "recurring"]
 
 # How many runs a row has.  A host costs more CPU time in a large cluster.
@@ -74,6 +88,7 @@ RUNS = {
     ("degraded", 3): 56, ("degraded", 8): 4,
     ("drawn", 3): 50, ("drawn", 8): 4,
     ("busy", 3): len(LOADS) + len(UNDER_LOAD),
+    ("links", 3): len(LINKS),
 }
 
 
@@ -106,6 +121,8 @@ def stories_of(name: str, hosts: int) -> list[tuple[str, float]]:
     if name == "degraded":
         return [(fault + " " + delayed(event, at), at)
                 for fault, at, events in DEGRADED for event in events]
+    if name == "links":
+        return [(story, 0) for story in LINKS]
     if name == "busy":
         events = [BACKGROUNDS[i % len(BACKGROUNDS)] + " " + delayed(event, 5) for i, event in enumerate(UNDER_LOAD)]
         return [(story, 0) for story in LOADS + events]

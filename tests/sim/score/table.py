@@ -3,7 +3,7 @@
 import shlex
 from typing import Callable
 
-from plan import LOADS, ROWS, SETS, SIZES, Run
+from plan import ALL_HOSTS, LOADS, ROWS, SETS, SIZES, Run
 from play import Report
 
 Results = dict[Run, Report]
@@ -20,6 +20,7 @@ Each host's longest wait is compared with its own control, plain multipath.  Num
   stale        an old write could land, in a listed gap or not
   spared       a LUN that the faults of single LUNs leave out waits that long
   moved        there is a failover or a closed connection
+A host is frozen while a request is over 2 s old.  That time is summed for the worst host that a fault names, and the worst other.
 The mean is that of each run's longest wait, in seconds.  Failovers, fences, closed connections and resets are sums."""
 
 
@@ -62,6 +63,9 @@ COLUMNS: list[tuple[str, str, Callable[[Report], float]]] = [
     ("stale", "plain", lambda r: int(r["control_stale"])),
     ("spared", ">5s", lambda r: float(r.get("spared_wait", 0)) > NOTICEABLE_S),
     ("", "moved", lambda r: int(r["failovers"]) + int(r["reconnects"]) > 0),
+    ("frozen", "detour", lambda r: round(float(r.get("frozen", 0)))),
+    ("frozen", "plain", lambda r: round(float(r.get("control_frozen", 0)))),
+    ("frozen", "others", lambda r: round(float(r.get("others_frozen", 0)))),
 ]
 
 
@@ -98,6 +102,10 @@ def print_table(results: Results, base: Results) -> None:
         for row in ROWS:
             print_row(row, [run for run in runs if run.row == row])
         print_row("load alone", [run for run in runs if run.story in LOADS])
+        if name == "links":
+            shared = [run for run in runs if run.story.endswith(tuple(ALL_HOSTS))]
+            print_row("one host", [run for run in runs if run not in shared])
+            print_row("all hosts", shared)
         print_row("all", runs)
     print("all sets")
     for hosts in SIZES:
