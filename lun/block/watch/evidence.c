@@ -185,6 +185,8 @@ dropped_step(struct dropped_disk *d, const struct dropped_sample *s,
 {
     dropped_follow(d, s->port, now_ms);
     follow_jam(d, &s->load, now_ms);
+    if (s->hangs_elsewhere)
+        d->elsewhere_ms = now_ms;
     if (d->answered_ms)
         measure_progress(d, s, now_ms);
     note_what_has_ended(d, &s->load, now_ms);
@@ -207,7 +209,8 @@ dropped_step(struct dropped_disk *d, const struct dropped_sample *s,
         return DROPPED_WAIT;
     if (d->has_request && d->stuck)
         return DROPPED_CLOSE_STUCK;
-    if (d->has_request && s->old_requests && !s->hangs_elsewhere)
+    if (d->has_request && s->old_requests &&
+        has_waited(d, d->elsewhere_ms, DROPPED_REQUEST_MS, now_ms))
         return DROPPED_CLOSE_BUSY;
     if (d->passthrough_ms == now_ms &&
         has_waited(d, d->answered_ms, DROPPED_PASSTHROUGH_MS, now_ms))

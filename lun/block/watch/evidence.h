@@ -9,7 +9,7 @@
  * 3. It has answered a newer command, so neither the path nor the array hangs.
  * 4. Well after that answer, a command is still left:
  *    - a request of this process that is older than the abort, unless it may
- *      hang on another disk, or
+ *      hang on another disk or has just been resent from there, or
  *    - a request of any process, on a disk that completes too little to explain it, or
  *    - a passthrough command, such as multipathd's test or a REGISTER.
  *
@@ -76,7 +76,7 @@ struct dropped_sample {
     bool last;     /* no other path is logged in and in use */
     bool blind; /* no disk can be asked, nor has lately shown load or a login */
     bool old_requests;    /* of this process, on any disk */
-    bool hangs_elsewhere; /* dropped_may_hang, for another disk */
+    bool hangs_elsewhere; /* another disk is blocked, or dropped_may_hang */
 };
 
 /* All zero at first. */
@@ -93,6 +93,7 @@ struct dropped_disk {
     struct sysfs_load asked_at;     /* the load before that question */
     enum quirk_aborts aborts;       /* as of that answer */
     uint64_t passthrough_ms;      /* when it last had one; 0: all have ended */
+    uint64_t elsewhere_ms;        /* of the last sample with hangs_elsewhere */
     bool has_request;             /* at each sample */
     bool stuck, works;            /* during the last whole window */
     uint64_t window_ms, spent_ms; /* its start, and load.spent_ms then */

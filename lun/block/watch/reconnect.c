@@ -203,11 +203,21 @@ is_last_path(struct reconnect *r, const struct watched *w)
     return true;
 }
 
+/* Linux keeps such a disk's requests for its next login, and counts them nowhere. */
+static bool
+is_blocked(const struct watched *w)
+{
+    char state[32];
+
+    sysfs_read(w->name, "device/state", state, sizeof state);
+    return strcmp(state, "blocked") == 0;
+}
+
 static bool
 hangs_elsewhere(const struct reconnect *r, const struct watched *w)
 {
     for (const struct watched *each = r->disks; each < r->disks + r->n; each++)
-        if (each != w && dropped_may_hang(&each->state))
+        if (each != w && (dropped_may_hang(&each->state) || is_blocked(each)))
             return true;
     return false;
 }
@@ -382,11 +392,8 @@ is_any_recovering(const struct reconnect *r)
 {
     for (size_t i = 0; i < r->n; i++) {
         const struct watched *w = &r->disks[i];
-        char state[32];
 
-        sysfs_read(w->name, "device/state", state, sizeof state);
-        if (strcmp(state, "blocked") == 0 ||
-            clock_ms() < w->state.login_ms + SETTLE_MS)
+        if (is_blocked(w) || clock_ms() < w->state.login_ms + SETTLE_MS)
             return true;
     }
     return false;

@@ -20,8 +20,9 @@ static struct scene {
     bool completes;
     bool no_room; /* its questions stay in the host */
     enum quirk_aborts aborts;
-    unsigned paused_ms; /* at the start */
-    unsigned repeat_ms; /* between further causes; 0: there are none */
+    unsigned paused_ms;    /* at the start */
+    unsigned elsewhere_ms; /* at the start, a request hangs on another disk */
+    unsigned repeat_ms;    /* between further causes; 0: there are none */
     unsigned latency_ms, lost_questions, questions;
     unsigned idle_ms, login_ms; /* of one such sample; 0: there is none */
 } scene;
@@ -53,6 +54,7 @@ play(enum dropped_cause cause)
         s.load.commands += scene.no_room ? 0 : in_flight;
         s.load.commands *= ms != scene.idle_ms;
         s.paused = ms <= scene.paused_ms;
+        s.hangs_elsewhere |= ms <= scene.elsewhere_ms;
         s.port += ms == scene.login_ms;
         if (scene.repeat_ms && ms % scene.repeat_ms == 0)
             dropped_suspect(&scene.disk, cause, START_MS + ms);
@@ -125,6 +127,15 @@ test_working_disk_is_not_closed_for_what_hangs_on_another(void **state)
     scene.completes = false;
     assert_in_range(play(DROPPED_ABORT), DROPPED_REQUEST_MS, 1000);
     assert_true(dropped_may_hang(&scene.disk));
+}
+
+static void
+test_request_from_another_disk_gets_time_to_complete(void **state)
+{
+    (void)state;
+    scene.completes = scene.sample.old_requests = true;
+    scene.elsewhere_ms = 15000;
+    assert_in_range(play(DROPPED_ABORT), 15000 + DROPPED_REQUEST_MS, 16000);
 }
 
 static void
@@ -294,6 +305,7 @@ int
 main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_request_from_another_disk_gets_time_to_complete),
         TEST(test_time_in_the_hosts_own_reset_does_not_count),
         TEST(test_working_disk_is_not_closed_for_what_hangs_on_another),
         TEST(test_array_that_answers_aborts_keeps_its_connections),
