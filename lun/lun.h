@@ -134,6 +134,11 @@ struct lun_path {
     bool spare;        /* its priority group gets no I/O at present */
     bool given_up;     /* dm-multipath has failed it */
     uint64_t since_ms; /* of the last change of state */
+    /* Of a disk of dm-multipath.  The times are 0 unless its link has stayed up. */
+    bool link_up;
+    unsigned timeouts, failures; /* as the disk and the map count them */
+    uint64_t failure_ms;         /* of the last failure */
+    uint64_t lossy_ms; /* of the last timeout, or failure soon after another */
     char error[160];   /* why it failed; "" while good */
     char detail[160];  /* what else is known, for people; or "" */
 };
@@ -220,6 +225,11 @@ struct lun_status {
      * have delayed other commands.  For one in flight it is LUN_BULK_PATIENCE_MS
      * after its start.  0: never. */
     uint64_t bulk_ms;
+    bool flushing; /* a write waits for the flush that stands for its FUA */
+    bool backlog;  /* requests wait for a thread, or for room in the kernel */
+    bool testable; /* by lun_test_paths */
+    /* The one path in use that has lately lost commands; or "". */
+    char lossy_path[64];
 };
 
 /* lun_cache - what this host may assume (durable_learn); takes no lock. */
@@ -255,6 +265,16 @@ size_t lun_get_paths(struct lun *l, struct lun_path *paths, size_t max);
  */
 bool lun_paths_are_down(struct lun *l);
 
+/* A host whose commands take longer is no better than one that loses them. */
+#define LUN_PROMPT_MS 3500
+
+/* The writes of all processes, by Linux's counters.  Times; 0: never seen. */
+struct lun_writes {
+    uint64_t done_ms;    /* one has completed */
+    uint64_t prompt_ms;  /* some have, within LUN_PROMPT_MS on average */
+    uint64_t flowing_ms; /* each path has completed such, or had no write */
+};
+
 /* Since when every path in use has shown a sign of life; 0: one has not.  Each of
  * the first three also counts the signs above it. */
 struct lun_life {
@@ -262,6 +282,7 @@ struct lun_life {
     uint64_t heard_ms;  /* the array has refused one, or answered another LUN */
     uint64_t held_ms;   /* Linux has no room for a probe, which proves nothing */
     uint64_t crowded_ms; /* when any one path last had no room */
+    struct lun_writes writes;
 };
 
 /* What reads on the single disks of a multipath device have shown. */
@@ -277,9 +298,21 @@ struct lun_path_reads {
  * and with send start the next ones.  Never blocks.  Only dm-multipath has paths
  * that can be read.
  *
+ * probe_ms: when the oldest probe in flight was sent, or 0
+ * threads:  one at a time
+ */
+struct lun_path_reads lun_read_paths(struct lun *l, bool send,
+                                     uint64_t probe_ms);
+
+/* lun_test_paths - with start, read hundreds of times from each path in use,
+ * unless the last test still runs.  Never blocks.  Needs lun_status.testable.
+ *
+ * returns: the result of the newest test
+ * errors:  -EINPROGRESS it still runs; -ETIMEDOUT a read took LUN_PROMPT_MS or
+ *          longer; that of a read
  * threads: one at a time
  */
-struct lun_path_reads lun_read_paths(struct lun *l, bool send);
+int lun_test_paths(struct lun *l, bool start);
 
 /* lun_get_map - the map below the LUN; false: there is none.  Never blocks. */
 bool lun_get_map(struct lun *l, struct lun_map *map);
@@ -317,8 +350,8 @@ struct lun_io {
     unsigned pause_ms;       /* after -EBUSY: it is sent only after so long */
     struct lun_tally *tally; /* or NULL; the request holds a reference */
     void *opaque;            /* the caller's own */
-    /* It waits only for the first request in each queue of ours.  So it hangs if
-     * that queue hangs, but does not measure its length. */
+    /* On a kernel device it waits in no queue of ours.  Over iscsi:// it waits only
+     * for the first request, so it does not measure the queue's length. */
     bool probe;
     struct durable_origin origin;
 

@@ -153,6 +153,9 @@ parse_pad(struct span value, struct export_name *e)
         e->need = EXPORT_NEED_NOTHING;
     if (value.at[value.len - 1] == '0' + EXPORT_NEED_EVIDENCE)
         e->need = EXPORT_NEED_EVIDENCE;
+    if (e->need == EXPORT_NEED_EVIDENCE && value.len > 1 &&
+        value.at[value.len - 2] == '0' + EXPORT_NEED_TEST / 10)
+        e->need = EXPORT_NEED_TEST;
     return NULL;
 }
 
@@ -398,6 +401,10 @@ static const char *const evidence_words[EVIDENCE_KINDS] = {
     [EVIDENCE_IMPAIRED] = "impaired",
     [EVIDENCE_OUTAGE] = "outage",
     [EVIDENCE_BUSY] = "busy",
+    [EVIDENCE_LOSSY] = "lossy",
+    [EVIDENCE_UNWRITTEN] = "unwritten",
+    [EVIDENCE_TESTED] = "tested",
+    [EVIDENCE_WROTE] = "wrote",
 };
 
 /* A registration's key; one that was cut off at the end of the text is none. */
@@ -454,6 +461,8 @@ parse_fact(struct span word, struct export_info *i)
             return digits_parse(value.at, value.len, UINT64_MAX, &i->age_ms[e]);
     if (span_is(key, "evidence"))
         i->gives_evidence = span_is(value, "1");
+    if (span_is(key, "tests"))
+        i->tests = span_is(value, "1");
     if (span_is(key, "cluster"))
         return digits_parse(value.at, value.len, UINT32_MAX,
                             &i->numbers.cluster);
@@ -532,6 +541,8 @@ export_info_format(const struct export_info *i, char *buf, size_t len)
     for (size_t e = 0; e < EVIDENCE_KINDS; e++)
         if (i->age_ms[e])
             put(&w, " %s=%" PRIu64, evidence_words[e], i->age_ms[e]);
+    if (i->tests)
+        put(&w, " tests=1");
     if (i->tells_keys)
         put(&w, " key=%016" PRIx64 " held=%" PRIu64 " yours=%016" PRIx64,
             i->key, i->held_ms, i->yours);

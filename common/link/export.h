@@ -51,6 +51,8 @@ enum export_need {
     EXPORT_NEED_PROBES,   /* an older plugin: a probe in every interval */
     EXPORT_NEED_NOTHING,  /* it has no fault */
     EXPORT_NEED_EVIDENCE, /* probe now, and report export_info.age_ms */
+    /* The same, and test the paths.  An older proxy sees only the last digit. */
+    EXPORT_NEED_TEST = 10 + EXPORT_NEED_EVIDENCE,
 };
 
 /* A shorter lag is not reported. */
@@ -114,7 +116,8 @@ struct export_numbers {
 
 /* "detour 1 id=<wwid> state=<word> load=<n> sessions=<n>", perhaps " slow=1",
  * " lag=<ms>", " final=1", " conflicts=1" and " waits=1", " evidence=1" and perhaps
- * " probed=<ms>", " whole=<ms>", " impaired=<ms>" and " outage=<ms>",
+ * " probed=<ms>", " whole=<ms>", " impaired=<ms>" and " outage=<ms>", or others of
+ * evidence.h, perhaps " tests=1",
  * with reservations " key=<hex> held=<ms> yours=<hex>" and perhaps
  * " witness=1", " unreserved=1" and " fenced=1",
  * then " cluster=<n> me=<n> you=<n>", " access=<word> cache=<word> flush=<word>",
@@ -132,6 +135,7 @@ struct export_info {
     bool conflicts;    /* it knows export_name.conflicts */
     bool waits;        /* and export_name.waits */
     bool gives_evidence;             /* and export_name.need */
+    bool tests;                      /* and EXPORT_NEED_TEST */
     uint64_t age_ms[EVIDENCE_KINDS]; /* how long ago; 0: never, or not asked */
     bool tells_keys;   /* the next three are told; older peers do not */
     /* Registered on its LUN, which it saw no longer than EXPORT_KEY_MS ago: one

@@ -241,13 +241,12 @@ take_info(struct link *k)
 static void
 ask_info(struct link *k, uint64_t now)
 {
-    bool refresh = k->opt.refresh_name && LOCKED(&k->lock, k->refresh);
+    const char *name = LOCKED(&k->lock, k->refresh ? k->refresh_name : NULL);
 
     LOCKED(&k->lock, k->status.info_sent_ms = now);
     k->deadline_ms = now + k->opt.link_timeout_ms;
     k->next_ms = now + k->opt.standby_interval_ms;
-    if (link_conn_ask(k, LINK_ASKS_INFO,
-                      refresh ? k->opt.refresh_name : k->opt.info_name) == -1)
+    if (link_conn_ask(k, LINK_ASKS_INFO, name ?: k->opt.info_name) == -1)
         link_text(k->failure, k->peer_text);
 }
 
@@ -630,9 +629,9 @@ link_get_status(struct link *k, struct link_status *st)
 }
 
 void
-link_refresh(struct link *k)
+link_refresh(struct link *k, const char *name)
 {
-    LOCKED(&k->lock, k->refresh = true);
+    LOCKED(&k->lock, k->refresh = true; k->refresh_name = name);
     link_wake(k);
 }
 

@@ -52,8 +52,6 @@ struct link_options {
                               perhaps ca-crl.pem; NULL: no TLS (tests only) */
     const char *info_name; /* export name asked for in NBD_OPT_INFO; long
                               enough to show that data would come through */
-    /* In its place after link_refresh, or NULL; must outlive the link. */
-    const char *refresh_name;
     unsigned link_timeout_ms;     /* unacknowledged data, late INFO answer */
     unsigned open_timeout_ms;     /* connect up to LINK_PARKED; GO */
     unsigned standby_interval_ms; /* between two NBD_OPT_INFO */
@@ -115,8 +113,11 @@ bool link_try_destroy(struct link *k);
 void link_get_status(struct link *k, struct link_status *st);
 
 /* link_refresh - ask a parked peer NBD_OPT_INFO now; opt.changed reports the
- * answer even if it is the same as before.  threads: any */
-void link_refresh(struct link *k);
+ * answer even if it is the same as before.
+ *
+ * name:    asked for in place of opt.info_name, or NULL; must outlive the link
+ * threads: any */
+void link_refresh(struct link *k, const char *name);
 
 /* link_set_calm - while calm, a peer that has been willing to serve for
  * TIMERS_CALM_MS is asked TIMERS_CALM_FACTOR times less often.  An

@@ -120,6 +120,7 @@ struct link {
     bool ended;    /* no thread runs it any more */
     bool calm;     /* see link_set_calm */
     bool refresh;  /* link_refresh was called, and no INFO answered since */
+    const char *refresh_name; /* of that call; or NULL */
     char *go_name; /* of the last GO that was asked for, ours; or NULL */
     uint64_t go_deadline_ms;
     bool go_done;

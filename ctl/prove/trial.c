@@ -84,6 +84,8 @@ seen(const struct trial *t)
 {
     unsigned bits = t->no_power ? KEPT_NO_APTPL : 0;
 
+    if (t->dropped > 0 && t->aborts_passed == 0)
+        bits |= KEPT_PLAIN_PREEMPT;
     if (t->dropped > 0)
         return bits | KEPT_ABORT_SILENT;
     if (t->nvme || (t->aborted > 0 && t->aborts_passed > 0))

@@ -32,6 +32,9 @@ advice_on_paths(const json_t *verdict, const json_t *paths)
 {
     if (field_is(verdict, "state", "lost"))
         return OUTLOOK_CHECK_PATHS;
+    if (field_has(verdict, "lossy_path"))
+        return "Check that path's optics, cable and adapter. To take it out of "
+               "use until then: multipathd fail path NAME";
     if (field_has(verdict, "paths_removed"))
         return "Restore the missing paths. If they were removed on purpose: "
                "detourctl accept-paths";

@@ -27,6 +27,7 @@
 #define ANSWERED   "aborts-answered"
 #define SILENT     "aborts-silent"
 #define NO_DROPS   "drops-nothing"
+#define NO_ABORT   "plain-preempt"
 #define NO_APTPL   "no-aptpl"
 #define HEAD       "# Results of detourctl prove. Copy this file to every host.\n"
 
@@ -108,6 +109,7 @@ parse_verdict(const char *word, struct kept_proof *p)
                 p->aborts_silent = strstr(word, " " SILENT " ");
                 p->drops_nothing = p->aborts_answered ||
                                    (fit && strstr(word, " " NO_DROPS " "));
+                p->plain_preempt = strstr(word, " " NO_ABORT " ");
                 p->no_aptpl = strstr(word, " " NO_APTPL " ");
                 return isdigit((unsigned char)word[len + 1]);
             }
@@ -199,6 +201,7 @@ learn(enum line_kind kind, const struct kept_proof *p, struct kept_proof *found)
         found->path_fence = p->path_fence && !found->partial_abort;
         found->aborts_answered = p->aborts_answered;
         found->drops_nothing = p->drops_nothing;
+        found->plain_preempt = p->plain_preempt;
         found->no_aptpl = p->no_aptpl;
     } else if (kind == LINE_OTHER_REVISION && !is_proven(found)) {
         /* so far it is as bad as the worst one */
@@ -342,11 +345,12 @@ kept_write(const char *statedir, const struct lun_array *a, bool fit,
     if (old.aborts_silent &&
         !(aborts & (KEPT_ABORT_ANSWERED | KEPT_DROPS_NOTHING)))
         aborts |= KEPT_ABORT_SILENT;
-    fprintf(f, "%s\t%s\t%s\t%s\t%s%s%s%s%s%s\n", a->vendor, a->product,
+    fprintf(f, "%s\t%s\t%s\t%s\t%s%s%s%s%s%s%s\n", a->vendor, a->product,
             a->revision, verdicts[fit][partial], day,
             aborts & KEPT_ABORT_PATH_FENCE ? "\t" PATH_FENCE : "",
             aborts & KEPT_ABORT_ANSWERED ? "\t" ANSWERED : "",
             aborts & KEPT_DROPS_NOTHING ? "\t" NO_DROPS : "",
+            aborts & KEPT_PLAIN_PREEMPT ? "\t" NO_ABORT : "",
             aborts & KEPT_ABORT_SILENT ? "\t" SILENT : "",
             aborts & KEPT_NO_APTPL ? "\t" NO_APTPL : "");
     err = draft_end(&d, fflush(f) != 0 ? -errno : -old.error,

@@ -26,9 +26,10 @@ struct kept_proof {
     bool aborts_answered;
     /* Some revision was seen to drop them, and this one has not disproved that. */
     bool aborts_silent;
-    bool no_aptpl;     /* its keys do not survive a power loss */
-    int error;         /* errno if the file exists but cannot be read, or 0 */
-    unsigned bad_line; /* the first line that was not understood, or 0 */
+    bool plain_preempt; /* with aborts_silent: it has no PREEMPT AND ABORT */
+    bool no_aptpl;      /* its keys do not survive a power loss */
+    int error;          /* errno if the file exists but cannot be read, or 0 */
+    unsigned bad_line;  /* the first line that was not understood, or 0 */
 };
 
 /* What a proof has seen of aborts and keys: bits. */
@@ -40,6 +41,7 @@ enum kept_abort {
     KEPT_ABORT_SILENT = 8,     /* kept_proof.aborts_silent */
     KEPT_NO_APTPL = 16,        /* kept_proof.no_aptpl */
     KEPT_DROPS_NOTHING = 32,   /* KEPT_ABORT_ANSWERED implies it */
+    KEPT_PLAIN_PREEMPT = 64,   /* kept_proof.plain_preempt */
 };
 
 /* kept_write - what a proof of the array found, in place of an older one with

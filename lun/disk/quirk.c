@@ -49,8 +49,9 @@ quirk_fence_stalls_all(const struct lun_array *names, const char *id,
 {
     struct kept_proof proof = kept_read(statedir, names);
 
-    return proof.state != KEPT_NEVER && !proof.aborts_answered &&
-           (proof.partial_abort || is_known_partial(names, id));
+    return proof.state != KEPT_NEVER && !proof.drops_nothing &&
+           (proof.partial_abort || proof.plain_preempt ||
+            is_known_partial(names, id));
 }
 
 bool

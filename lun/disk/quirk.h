@@ -45,7 +45,8 @@ bool quirk_cheap_abort(const struct lun_array *names, const char *id,
                        const char *statedir);
 
 /* quirk_fence_stalls_all - is a fence known to drop the commands of every host?  It
- * needs a LUN RESET, and the array has not answered aborted commands in a proof. */
+ * needs a LUN RESET, because PREEMPT AND ABORT is partial or missing, and the array
+ * has not answered aborted commands in a proof. */
 bool quirk_fence_stalls_all(const struct lun_array *names, const char *id,
                             const char *statedir);
 

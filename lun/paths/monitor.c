@@ -22,8 +22,10 @@
 #include "common/thread.h"
 #include "common/timers.h"
 #include "lun/paths/busy.h"
+#include "lun/paths/loss.h"
 #include "lun/paths/prober.h"
 #include "lun/paths/survey.h"
+#include "lun/paths/tester.h"
 #include "lun/error.h"
 
 #define CHECK_INTERVAL_MS 1000
@@ -51,7 +53,7 @@ struct monitor {
     pthread_t watch_thread, check_thread;
 
     /* any thread */
-    atomic_bool kicked, stopping, keys_wanted, evidence_wanted;
+    atomic_bool kicked, stopping, keys_wanted, evidence_wanted, test_wanted;
     _Atomic uint64_t alert_ms; /* all is calm from then on */
     atomic_int path_error;     /* -errno; 0: none since the last judgement */
 
@@ -61,6 +63,8 @@ struct monitor {
     uint64_t next_probe_ms;
     struct survey survey;
     struct busy busy;
+    struct loss loss, probe_loss;
+    struct tester tester;
     uint64_t sample_ms[SAMPLE_PROBES]; /* when those were sent, oldest first */
     struct limit evidence_limit;
     uint64_t gathered_ms;    /* when evidence was last gathered for a peer */
@@ -114,15 +118,17 @@ judge_pace(struct monitor *m)
 }
 
 /* The default path selector avoids a path on which a request hangs, so probes may
- * never meet it. */
+ * never meet it.  A proxy waits until the request is overdue. */
 static uint64_t
 oldest_command_ms(const struct monitor *m)
 {
     uint64_t probe_ms = prober_oldest_ms(&m->prober);
     uint64_t request_ms = m->requests.oldest_ms;
 
-    if (!request_ms || !m->opt.requests_prove)
+    if (!request_ms)
         return probe_ms;
+    if (!m->opt.requests_prove)
+        request_ms += m->opt.io_timeout_ms;
     return probe_ms ? MIN(probe_ms, request_ms) : request_ms;
 }
 
@@ -150,6 +156,21 @@ hides_paths(const struct monitor *m)
 
     return m->now.lun.paths_known > 1 && !m->now.lun.paths_watched &&
            !lun_get_map(m->lun, &map);
+}
+
+/* A link that loses many commands soon makes the paths late, before any one request
+ * is old enough to count as lost. */
+static void
+note_loss(struct monitor *m)
+{
+    const struct verdict *v = &m->now.verdict;
+    uint64_t *ms = m->now.evidence_ms, now_ms = clock_ms();
+
+    if (m->loss.lost || m->probe_loss.lost ||
+        (m->loss.overtaken && v->trouble_ms && verdict_usable(v)))
+        ms[EVIDENCE_LOSSY] = now_ms;
+    ms[EVIDENCE_UNWRITTEN] = m->loss.only_writes ? now_ms : 0;
+    ms[EVIDENCE_WROTE] = m->survey.life.writes.prompt_ms;
 }
 
 /* was_lost: until this look. */
@@ -195,6 +216,29 @@ grace_ms(struct monitor *m)
     return busy_step(&m->busy, &s, clock_ms());
 }
 
+/* A lost probe delays no VM.  It only shows what to expect of the paths. */
+static void
+find_losses(struct monitor *m, unsigned grace)
+{
+    const struct lun_status *lun = &m->now.lun;
+    uint64_t now_ms = clock_ms();
+    struct loss_sample s = {
+        .oldest_ms = m->requests.oldest_ms,
+        .op = m->requests.oldest_op,
+        .life = m->survey.life,
+        .backlog = lun->backlog,
+        .read_is_late = m->survey.impaired || m->now.probes_stuck > 0,
+        .slow_work = lun->flushing || lun->bulk_ms > now_ms,
+        .changed_ms = lun->reconnecting ? now_ms : m->path_failed_ms,
+        .grace_ms = grace,
+    };
+
+    loss_step(&m->loss, &s, now_ms);
+    s.oldest_ms = prober_oldest_ms(&m->prober);
+    s.op = LUN_READ;
+    loss_step(&m->probe_loss, &s, now_ms);
+}
+
 /* Judges once; done is a probe that finished, or NULL. */
 static bool
 judge(struct monitor *m, const struct prober_result *done)
@@ -217,6 +261,7 @@ judge(struct monitor *m, const struct prober_result *done)
         .io_done_ms = m->requests.answered_ms,
         .path_answer_ms = m->survey.answer_ms,
         .grace_ms = grace_ms(m),
+        .lossy_path = lun->lossy_path,
         .io_path_error = atomic_exchange(&m->path_error, 0) != 0,
     };
     const struct verdict *v = &m->now.verdict;
@@ -224,6 +269,8 @@ judge(struct monitor *m, const struct prober_result *done)
     enum verdict_loss loss = v->loss;
     bool trouble = v->trouble_ms != 0;
 
+    find_losses(m, s.grace_ms);
+    s.io_lost = m->loss.lost;
     if (survey_one_path(&m->survey, clock_ms()))
         s.path_sent_ms = counts_from_ms(m, m->survey.silent_ms);
     if (m->slow.is) {
@@ -511,6 +558,7 @@ look(struct monitor *m, const struct prober_result *done)
         done = prober_collect(&m->prober, &r, 0) ? &r : NULL;
     }
     abandon_stranded_probe(m);
+    m->survey.probe_ms = prober_oldest_ms(&m->prober);
     survey_step(&m->survey, m->lun, oldest_command_ms(m), asked);
     judge_pace(m);
     news |= judge(m, NULL);
@@ -525,6 +573,11 @@ look(struct monitor *m, const struct prober_result *done)
         renew_probe(m);
     send_probe(m, kicked || differs);
     note_evidence(m, was_lost);
+    note_loss(m);
+    tester_step(&m->tester, m->lun, &m->survey,
+                atomic_exchange(&m->test_wanted, false) &&
+                    verdict_usable(&m->now.verdict),
+                m->now.evidence_ms);
     publish(m, verdict_usable(&m->now.verdict) &&
                    (!was_usable || m->now.lun.paths_good > before.paths_good));
     if (news && m->opt.changed)
@@ -709,6 +762,8 @@ monitor_start(struct lun *l, const struct monitor_options *opt)
     m->lun = l;
     m->opt = *opt;
     m->survey.timeout_ms = m->busy.timeout_ms = opt->probe_timeout_ms;
+    m->loss.timeout_ms = m->probe_loss.timeout_ms = opt->probe_timeout_ms;
+    m->tester.name = opt->name;
     m->evidence_limit = (struct limit){.burst = EVIDENCE_BURST,
                                        .every_ms = opt->probe_interval_ms};
     pthread_mutex_init(&m->lock, NULL);
@@ -753,6 +808,12 @@ monitor_gather_evidence(struct monitor *m)
 {
     atomic_store(&m->evidence_wanted, true);
     lun_queue_interrupt(m->prober.queue);
+}
+
+void
+monitor_test_paths(struct monitor *m)
+{
+    atomic_store(&m->test_wanted, true);
 }
 
 void

@@ -17,6 +17,7 @@ struct monitor;
 /* The owner's requests on the local paths. */
 struct monitor_requests {
     uint64_t oldest_ms; /* when the oldest one in flight was sent; 0: none */
+    enum lun_op oldest_op;
     /* When one was last answered, with anything but a path error.  0: never;
      * then one in flight counts as an answer until it is overdue. */
     uint64_t answered_ms;
@@ -85,6 +86,10 @@ void monitor_kick(struct monitor *m);
 /* monitor_gather_evidence - a peer has a fault: probe now, and read from each
  * path.  Frequent calls share that work.  Never blocks.  threads: any */
 void monitor_gather_evidence(struct monitor *m);
+
+/* monitor_test_paths - a peer loses commands: find out whether this host does, for
+ * EVIDENCE_TESTED.  Frequent calls share one test.  Never blocks.  threads: any */
+void monitor_test_paths(struct monitor *m);
 
 /* monitor_stay_alert - probe and read the keys at the full rate for
  * TIMERS_CALM_MS, as after any change of the LUN or its keys.  threads: any */

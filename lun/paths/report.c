@@ -87,13 +87,15 @@ report_paths(struct lun *l, uint64_t now_ms)
 }
 
 static json_t *
-report_verdict(const struct verdict *v, uint64_t now_ms)
+report_verdict(const struct verdict *v, const char *lossy_path, uint64_t now_ms)
 {
-    return json_pack("{s:s, s:o, s:o, s:o*}", "state",
+    return json_pack("{s:s, s:o, s:o, s:o*, s:o*}", "state",
                      verdict_state_name(v->state), "reason",
                      report_text(v->reason), "since_s",
                      report_age(v->since_ms, now_ms), "paths_removed",
-                     v->paths_removed ? json_integer(v->paths_removed) : NULL);
+                     v->paths_removed ? json_integer(v->paths_removed) : NULL,
+                     "lossy_path",
+                     lossy_path[0] ? report_text(lossy_path) : NULL);
 }
 
 static json_t *
@@ -195,8 +197,8 @@ report_lun(struct lun *l, const struct monitor_status *st)
         report_array(&lun->array), "size",
         lun->known ? json_integer((json_int_t)lun->size) : json_null(),
         "block_size", lun->known ? json_integer(lun->block_size) : json_null(),
-        "verdict", report_verdict(&st->verdict, now_ms), "paths",
-        report_paths(l, now_ms), "map", report_map(l, now_ms), "probe",
+        "verdict", report_verdict(&st->verdict, lun->lossy_path, now_ms),
+        "paths", report_paths(l, now_ms), "map", report_map(l, now_ms), "probe",
         report_probe(st, now_ms), "registration", report_registration(lun),
         "reservation", report_reservation(l, lun), "inflight",
         (json_int_t)lun->inflight, "orphans", (json_int_t)lun->orphans,

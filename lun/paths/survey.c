@@ -31,7 +31,7 @@ due_ms(const struct survey *s, uint64_t oldest_ms)
 static void
 read_paths(struct survey *s, struct lun *l, bool send, uint64_t now_ms)
 {
-    struct lun_path_reads r = lun_read_paths(l, send);
+    struct lun_path_reads r = lun_read_paths(l, send, s->probe_ms);
 
     if (send) {
         s->sent_ms = now_ms;

@@ -11,6 +11,7 @@
 /* Starts zeroed, but for timeout_ms.  One thread at a time. */
 struct survey {
     unsigned timeout_ms; /* probe_timeout */
+    uint64_t probe_ms;   /* the caller's: as for lun_read_paths */
 
     uint64_t answer_ms; /* a path answered then, while another was silent */
     uint64_t whole_ms;  /* each path in use has completed a read sent since */
@@ -18,9 +19,9 @@ struct survey {
     bool impaired;      /* such a path's read is overdue, or has just failed */
     uint64_t next_ms;   /* when the next step is due; 0: none is */
     struct lun_life life;
+    uint64_t sent_ms; /* when reads were last sent, and life was sampled */
 
     /* private */
-    uint64_t sent_ms;  /* when reads were last sent */
     uint64_t round_ms; /* the oldest read that a peer waits for; 0: none */
 };
 

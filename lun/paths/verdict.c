@@ -25,6 +25,7 @@
  *   UNKNOWN  no good answer yet                            UNKNOWN
  *   any      it takes far longer than usual                SLOW
  *   any      paths missing, or a probe is late             DEGRADED
+ *   any      a request is lost, or a path loses commands   DEGRADED
  *   any      the first target failures of probes           DEGRADED
  *   any      else                                          GOOD
  */
@@ -174,6 +175,8 @@ late_since_ms(const struct verdict *v, const struct verdict_options *opt,
 {
     if (is_silent(v, opt, s, opt->probe_timeout_ms, now_ms))
         return MAX(s->probe_sent_ms, last_answer_ms(v, s));
+    if (s->io_lost)
+        return s->io_sent_ms;
     if (hangs_on_one_path(opt, s, now_ms))
         return MAX(s->path_sent_ms, s->io_sent_ms);
     if (overdue(s->probe_sent_ms, opt->probe_timeout_ms, now_ms) &&
@@ -228,6 +231,11 @@ judge_paths(struct verdict *v, const struct verdict_options *opt,
 {
     bool io_late = overdue(s->io_sent_ms, opt->io_timeout_ms, now_ms);
 
+    if (s->io_lost) {
+        v->good_ms = 0;
+        say(v, "a request does not complete, although later commands do");
+        return VERDICT_DEGRADED;
+    }
     if (overdue(s->probe_sent_ms, opt->probe_timeout_ms, now_ms)) {
         v->good_ms = 0;
         say(v, v->busy ? "a probe timed out, but the paths seem only busy"
@@ -277,6 +285,11 @@ judge_usable(struct verdict *v, const struct verdict_options *opt,
     enum verdict_state state = judge_paths(v, opt, s, now_ms);
     char paths[sizeof v->reason];
 
+    if (s->lossy_path && s->lossy_path[0]) {
+        say(v, "commands fail or time out on path %s, although its link is up",
+            s->lossy_path);
+        state = VERDICT_DEGRADED;
+    }
     if (s->slow_us == 0)
         return state;
     v->slow_ms = now_ms;
@@ -300,6 +313,8 @@ is_busy(const struct verdict *v, const struct verdict_options *opt,
 {
     unsigned most_ms = s->grace_ms + opt->probe_timeout_ms;
 
+    if (s->io_lost)
+        return false;
     /* trouble_ms starts again with each read that a path loses.  Only a full
      * queue explains a request that is much older. */
     if (v->trouble_ms && s->grace_ms < BUSY_MOST_MS &&

@@ -49,6 +49,8 @@ struct verdict_sample {
     uint64_t path_answer_ms; /* the latest of lun_read_paths; 0: none */
     uint64_t path_sent_ms;   /* a read that left then hangs on one path only */
     unsigned grace_ms;       /* by busy.h: commands may be late for so long */
+    bool io_lost;            /* by loss.h: the oldest request is lost */
+    const char *lossy_path;  /* as in struct lun_status; or NULL */
     bool io_path_error;      /* a request came back with a path error */
     /* by slow.h: how long probes take, and what was usual; 0: not slow */
     unsigned slow_us, usual_us;
@@ -104,7 +106,10 @@ void verdict_init(struct verdict *v, uint64_t now_ms);
  *
  * Paths are neither late nor LOST for silence within the sample's grace.
  *
- * DEGRADED when paths are missing or a probe takes longer than probe_timeout.
+ * They are late while a request is lost, even if every probe passes.
+ *
+ * DEGRADED when paths are missing, a path loses commands, or a probe takes longer
+ * than probe_timeout.
  *
  * SLOW instead of GOOD or DEGRADED when the sample says so; the reason tells
  * what it would be otherwise.

@@ -177,8 +177,10 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
         .local_blocked = is_blocked(r, m),
         .local_responds = verdict_usable(&m->verdict) &&
                           !m->lun.own_initiator &&
-                          (m->one_path || m->verdict.latency_ms <
-                                              r->opt.lun->timers.probe_timeout),
+                          (m->one_path ||
+                           evidence_is_lossy(m->evidence_ms, clock_ms()) ||
+                           m->verdict.latency_ms <
+                               r->opt.lun->timers.probe_timeout),
         .local_returning = is_returning(r, m),
         .local_reconnects = m->lun.reconnecting,
         .path_fence = m->lun.path_fence,
@@ -203,6 +205,8 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
     r->reserve_ms = monitor_reserve_ms(m);
     view->fence_costly = is_fence_costly(r, m, view->hung);
     view->fence_stalls_all = r->fence_stalls_all;
+    view->fence_blocks_lun = quirk_is_scst(m->lun.array.vendor);
+    memcpy(view->local_evidence_ms, m->evidence_ms, sizeof m->evidence_ms);
     look_at_keys(r, m, view);
     if (!moving)
         router_learn_protection(r, view, &m->verdict);
@@ -274,6 +278,7 @@ note_wait(struct router *r, const struct route_view *view)
 
     route_spend(&r->route, &s);
     r->wait = route_wait(&r->route, &s);
+    r->spares_others = route_spares_others(&r->route, &s);
     if (before != WAIT_NONE)
         incident_note_wait(wait_table[before].name, s.now_ms - r->wait_ms);
     if (r->wait != before)
@@ -309,8 +314,11 @@ handle(struct router *r, const struct route_event *ev,
         point_pass(POINT_LOST);
     tell_requests(r, view);
     r->news_ms = route_news_ms(&r->route, &r->route_opt, view, clock_ms());
-    if (r->news_ms)
-        peers_refresh(r->peers, r->news_ms);
+    if (r->news_ms) {
+        const struct scene s = {&r->route_opt, view, NULL, clock_ms()};
+
+        peers_refresh(r->peers, r->news_ms, route_peers_to_test(&r->route, &s));
+    }
     router_begin_move(r, act);
     note_wait(r, view);
     publish(r, view);

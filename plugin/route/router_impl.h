@@ -171,6 +171,7 @@ struct router {
     /* suspects_always_fenced: writes need not be tracked */
     atomic_bool always_fences;
     _Atomic enum wait_reason wait;
+    atomic_bool spares_others;   /* route_spares_others */
     _Atomic unsigned latency_ms; /* of local probes */
     _Atomic unsigned reserve_ms; /* monitor_reserve_ms */
     _Atomic uint32_t block_size; /* of the LUN; 0: nobody was told yet */

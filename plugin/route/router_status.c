@@ -99,21 +99,35 @@ save_error(struct router *r)
 }
 
 static json_t *
+wait_detail(struct router *r, const struct route *t, enum wait_reason why)
+{
+    bool local = t->phase == ROUTE_LOCAL;
+    struct lun_status st;
+
+    lun_get_status(r->lun, &st);
+    if (st.key_path[0] && route_holds(t->phase))
+        return json_sprintf("the registration waits on path %s", st.key_path);
+    if (why == WAIT_MULTIPATH && r->spares_others)
+        return json_sprintf(
+            "a fence would stall every host on this array. Take a faulty path "
+            "out of use (multipathd fail path %s), or accept that stall "
+            "(detourctl %s %s)",
+            local && st.lossy_path[0] ? st.lossy_path : "NAME",
+            local ? "redirect" : "return", r->opt.lun->name);
+    return reason(r, t->failure);
+}
+
+static json_t *
 report_wait(struct router *r, const struct route *t)
 {
     enum wait_reason why = r->wait;
     const struct wait_row *w = &wait_table[why];
-    struct lun_status st;
 
     if (why == WAIT_NONE)
         return json_null();
-    lun_get_status(r->lun, &st);
-    return json_pack(
-        "{ss ss ss sb so}", "name", w->name, "for", w->what, "until", w->until,
-        "safety", w->kind == WAIT_SAFETY, "detail",
-        st.key_path[0] && route_holds(t->phase)
-            ? json_sprintf("the registration waits on path %s", st.key_path)
-            : reason(r, t->failure));
+    return json_pack("{ss ss ss sb so}", "name", w->name, "for", w->what,
+                     "until", w->until, "safety", w->kind == WAIT_SAFETY,
+                     "detail", wait_detail(r, t, why));
 }
 
 static json_t *

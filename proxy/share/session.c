@@ -257,8 +257,10 @@ count(const struct session *s, struct session_counts *n)
 
         n->members++;
         n->inflight += atomic_load(&m->inflight);
-        if (oldest && (!n->oldest_ms || oldest < n->oldest_ms))
+        if (oldest && (!n->oldest_ms || oldest < n->oldest_ms)) {
             n->oldest_ms = oldest;
+            n->oldest_op = atomic_load(&m->oldest_op);
+        }
         if (atomic_load(&m->answered_ms) > n->answered_ms)
             n->answered_ms = atomic_load(&m->answered_ms);
     }

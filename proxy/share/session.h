@@ -44,6 +44,7 @@ struct session_member {
     uint64_t since_ms;
     _Atomic unsigned inflight;    /* requests not answered */
     _Atomic uint64_t oldest_ms;   /* when the oldest of them came; 0: none */
+    _Atomic enum lun_op oldest_op;
     _Atomic uint64_t answered_ms; /* when one was last answered; 0: never */
     _Atomic uint64_t requests, bytes_read, bytes_written;
     /* the table's */
@@ -148,6 +149,7 @@ struct session_counts {
     unsigned inflight;
     unsigned pending;     /* writes under way, orphans included */
     uint64_t oldest_ms;   /* of the members'; 0: none */
+    enum lun_op oldest_op;
     uint64_t answered_ms; /* the latest of the members'; 0: never */
 };
 struct session_counts session_sweep(struct session_table *t);

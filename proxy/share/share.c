@@ -67,6 +67,7 @@ requests(void *opaque)
     struct session_counts n = LOCKED(&s->lock, session_sweep(&s->sessions));
 
     return (struct monitor_requests){.oldest_ms = n.oldest_ms,
+                                     .oldest_op = n.oldest_op,
                                      .answered_ms = n.answered_ms};
 }
 

@@ -25,6 +25,7 @@
 #include "common/timers.h"
 #include "lun/paths/configured.h"
 #include "lun/keys/key.h"
+#include "lun/paths/loss.h"
 #include "proxy/share/share_impl.h"
 #include "lun/error_text.h"
 
@@ -144,6 +145,9 @@ lag_ms(const struct share *s, const struct monitor_status *seen,
     uint64_t ms = verdict_lag_ms(&seen->verdict, now_ms);
     uint64_t due_ms = seen->probe_ms + s->config->timers.probe_interval;
 
+    /* Probes miss a lost request, and Linux sends them around a silent path. */
+    if (verdict_wait_ms(&seen->verdict, now_ms) >= LOSS_MS)
+        ms = MAX(ms, verdict_wait_ms(&seen->verdict, now_ms));
     /* An older plugin takes the lag for the result of a recent probe. */
     if (need == EXPORT_NEED_PROBES && seen->probe_ms && due_ms + ms < now_ms)
         ms = now_ms - due_ms;
@@ -162,10 +166,13 @@ share_evidence(struct share *s, const struct export_name *name,
     monitor_get(s->monitor, &seen);
     now_ms = clock_ms();
     info->gives_evidence = true;
+    info->tests = seen.lun.testable;
     info->lag_ms = lag_ms(s, &seen, name->need, now_ms);
     if (name->need == EXPORT_NEED_PROBES && name->client[0])
         monitor_stay_alert(s->monitor);
-    if (name->need != EXPORT_NEED_EVIDENCE)
+    if (name->need == EXPORT_NEED_TEST)
+        monitor_test_paths(s->monitor);
+    else if (name->need != EXPORT_NEED_EVIDENCE)
         return;
     for (size_t i = 0; i < EVIDENCE_KINDS; i++)
         if (seen.evidence_ms[i])

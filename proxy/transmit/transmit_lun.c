@@ -27,6 +27,9 @@ tell_oldest(struct transmit *t)
 {
     const struct job *oldest = TAILQ_FIRST(&t->at_lun);
 
+    if (oldest)
+        atomic_store_explicit(&t->opt->member->oldest_op, oldest->io->op,
+                              memory_order_relaxed);
     atomic_store(&t->opt->member->oldest_ms, oldest ? oldest->sent_ms : 0);
 }
 

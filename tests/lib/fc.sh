@@ -63,9 +63,11 @@ kernel_unplug() {
     fc_disconnect "$1" 1 2
 }
 
-# lose_commands HOST N... - the links stay up, and logins and aborts still work.
+# lose_commands HOST N... - the links stay up, and logins and aborts still work.  LOSE_ONLY
+# can name opcodes, such as '0x28, 0x2a'.
 lose_commands() {
     local n fcoe='ether type 0x8906' command='@ll,224,8 0x06' # R_CTL in the frame's header
+    command+=${LOSE_ONLY:+ @ll,512,8 { $LOSE_ONLY \}}
     for n in "${@:2}"; do
         echo "table netdev fc-$1$n { chain lose {
             type filter hook ingress device $1-san$n priority 0; $fcoe $command drop; }; }"

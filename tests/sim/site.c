@@ -25,7 +25,8 @@ static struct setting {
 #define NO_YES                .words = {"no", "yes"}
     /* clang-format off */
     {SETTING(stories, "the kind of story to draw")
-     {{0, 33}, {1, 43}, {2, 12}, {3, 4}, {4, 6}, {5, 2}, {6, 6}, {7, 6}, {8, 3}},
+     {{0, 33}, {1, 43}, {2, 12}, {3, 4}, {4, 6}, {5, 2}, {6, 6}, {7, 6},
+      {8, 3}},
      .words = {"day", "disaster", "hard", "lasting", "recurring", "silence",
                "views", "busy", "links"}},
     {SETTING(load, "writes of a few sectors or many pages, or many slow zeroes")

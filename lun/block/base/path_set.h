@@ -34,6 +34,10 @@ bool path_set_carry(struct path_set *seen, const struct path_set *before,
 bool path_set_is_steady(const struct path_set *now,
                         const struct path_set *before, uint64_t since_ms);
 
+/* path_set_lossy - the name of the good path that has lost commands in the
+ * last minutes; "" unless there is exactly one, and another path to use instead. */
+const char *path_set_lossy(const struct path_set *s, uint64_t now_ms);
+
 /* path_set_good - how many are LUN_PATH_GOOD. */
 unsigned path_set_good(const struct path_set *s);
 

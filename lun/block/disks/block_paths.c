@@ -160,6 +160,11 @@ fill_slave(struct lun_path *p, const char *name, const struct dm_path *dm,
         add(p->detail, sizeof p->detail, "group %u", dm->group);
     if (dm && dm->failures > 0)
         add(p->detail, sizeof p->detail, "failed %u times", dm->failures);
+    p->link_up = state == LUN_PATH_GOOD;
+    p->failures = dm ? dm->failures : 0;
+    p->timeouts = traffic_timeouts(name);
+    if (p->timeouts > 0)
+        add(p->detail, sizeof p->detail, "%u timeouts", p->timeouts);
     if (daemon && daemon->priority >= 0)
         add(p->detail, sizeof p->detail, "priority %d", daemon->priority);
     if (daemon && daemon->checker[0])

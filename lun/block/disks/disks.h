@@ -18,7 +18,8 @@ int block_disks_init(struct block *b, const struct lun_options *opt);
 void block_disks_fini(struct block *b);
 
 /* path_reads_step - as lun_read_paths.  The monitor only. */
-struct lun_path_reads path_reads_step(void *opaque, bool send);
+struct lun_path_reads path_reads_step(void *opaque, bool send,
+                                      uint64_t probe_ms);
 
 /* ---- block_paths.c ----------------------------------------------- */
 

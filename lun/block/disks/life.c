@@ -13,12 +13,33 @@ life_note_read(struct life *l, uint64_t done_ms)
     l->signs.worked_ms = MAX(l->signs.worked_ms, done_ms);
 }
 
+/* What has completed is dated to the sample before, the earliest possible time. */
+static void
+compare_writes(struct life *l, const struct traffic *t, uint64_t now_ms)
+{
+    struct lun_writes *w = &l->signs.writes;
+    /* Linux prints the time with 32 bits. */
+    uint32_t took_ms = (uint32_t)(t->writes_ms - l->writes_ms);
+
+    if (t->writes > l->writes) {
+        w->done_ms = l->sampled_ms;
+        if (took_ms / (t->writes - l->writes) < LUN_PROMPT_MS)
+            w->prompt_ms = l->sampled_ms;
+    }
+    w->flowing_ms = t->writing ? MAX(w->flowing_ms, w->prompt_ms) : now_ms;
+    l->writes = t->writes;
+    l->writes_ms = t->writes_ms;
+}
+
 static void
 compare(struct life *l, const struct traffic *t, uint64_t now_ms)
 {
     bool comparable = l->sampled_ms && now_ms <= l->sampled_ms + COMPARABLE_MS;
     bool moved = t->sectors != l->sectors;
 
+    if (!comparable) /* it is not known for how long it has held writes */
+        l->signs.writes.flowing_ms = now_ms - MIN(now_ms, LUN_PROMPT_MS);
+    compare_writes(l, t, now_ms);
     if (!comparable || moved || l->signs.worked_ms >= l->sampled_ms) {
         l->quiet_ms = now_ms;
         l->commands = t->commands;
@@ -52,12 +73,19 @@ life_sample_disk(struct life *l, const struct traffic *t, uint64_t read_ms,
 }
 
 bool
-life_sample_nvme(struct life *l, const struct traffic *t, uint64_t now_ms)
+life_sample_nvme(struct life *l, const struct traffic *t, uint64_t probe_ms,
+                 uint64_t now_ms)
 {
+    /* What left the host before the probe does not show that it had room. */
+    if (!probe_ms || probe_ms > l->sampled_ms) {
+        l->commands = t->commands;
+        l->has_sent = false;
+    }
     compare(l, t, now_ms);
-    if (t->full)
-        l->signs.held_ms = now_ms;
-    return t->full;
+    if (!t->full || l->has_sent)
+        return false;
+    l->signs.held_ms = now_ms;
+    return true;
 }
 
 void
@@ -72,7 +100,8 @@ life_sample_port(struct life *l, uint32_t port)
 struct lun_life
 life_of_all(struct life *const *paths, size_t n)
 {
-    struct lun_life all = {UINT64_MAX, UINT64_MAX, UINT64_MAX, 0};
+    struct lun_life all = {
+        .worked_ms = UINT64_MAX, .heard_ms = UINT64_MAX, .held_ms = UINT64_MAX};
 
     for (size_t i = 0; i < n; i++) {
         const struct lun_life *one = &paths[i]->signs;
@@ -85,4 +114,19 @@ life_of_all(struct life *const *paths, size_t n)
         all.crowded_ms = MAX(all.crowded_ms, one->crowded_ms);
     }
     return n > 0 ? all : (struct lun_life){0};
+}
+
+struct lun_writes
+life_of_writes(struct life *const *paths, size_t n)
+{
+    struct lun_writes all = {.flowing_ms = n > 0 ? UINT64_MAX : 0};
+
+    for (size_t i = 0; i < n; i++) {
+        const struct lun_writes *one = &paths[i]->signs.writes;
+
+        all.done_ms = MAX(all.done_ms, one->done_ms);
+        all.prompt_ms = MAX(all.prompt_ms, one->prompt_ms);
+        all.flowing_ms = MIN(all.flowing_ms, one->flowing_ms);
+    }
+    return all;
 }

@@ -17,7 +17,7 @@ struct life {
     uint64_t quiet_ms; /* the sample since which nothing has completed */
 
     /* private */
-    uint64_t sectors;
+    uint64_t sectors, writes, writes_ms;
     uint64_t commands; /* the fewest since quiet_ms */
     bool has_sent;     /* their number has grown since then */
     bool knows_port;
@@ -30,17 +30,22 @@ void life_note_read(struct life *l, uint64_t done_ms);
 /* life_sample_disk - take a sample of a SCSI disk, before sending it the next read.
  * life_sample_nvme - of an NVMe path, which cannot be read by itself.
  *
- * read_ms: when its newest unfinished read was started; 0: there is none
- * returns: true if the path has no room; life_sample_port should then follow
+ * read_ms:  when its newest unfinished read was started; 0: there is none
+ * probe_ms: when the oldest probe in flight was sent, on any path; or 0
+ * returns:  true if the path has no room; life_sample_port should then follow
  */
 bool life_sample_disk(struct life *l, const struct traffic *t, uint64_t read_ms,
                       uint64_t now_ms);
-bool life_sample_nvme(struct life *l, const struct traffic *t, uint64_t now_ms);
+bool life_sample_nvme(struct life *l, const struct traffic *t,
+                      uint64_t probe_ms, uint64_t now_ms);
 
 /* life_sample_port - add the result of traffic_of_port to the last sample. */
 void life_sample_port(struct life *l, uint32_t port);
 
 /* life_of_all - the signs that n paths have in common; none if n is 0. */
 struct lun_life life_of_all(struct life *const *paths, size_t n);
+
+/* life_of_writes - the writes on n paths, whether they are in use or not. */
+struct lun_writes life_of_writes(struct life *const *paths, size_t n);
 
 #endif

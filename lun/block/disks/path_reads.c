@@ -167,14 +167,36 @@ start(struct block *b, struct device *d, const char *disk, bool only_path)
         all->of[all->n++] = r;
 }
 
+/* The paths of one sample. */
+struct sampled {
+    struct life *all[LUN_PATH_MAX], *used[LUN_PATH_MAX];
+    size_t nall, nused;
+};
+
+static void
+add_sampled(struct sampled *s, struct life *l, bool in_use)
+{
+    s->all[s->nall++] = l;
+    if (in_use)
+        s->used[s->nused++] = l;
+}
+
+static struct lun_life
+sum_up(const struct sampled *s)
+{
+    struct lun_life life = life_of_all(s->used, s->nused);
+
+    life.writes = life_of_writes(s->all, s->nall);
+    return life;
+}
+
 static struct lun_life
 read_disks(struct block *b, struct device *d)
 {
     struct path_reads *all = &b->disks->path_reads;
     char disks[LUN_PATH_MAX][SYSFS_NAME_MAX];
     size_t n = sysfs_disks(d->name, disks, LUN_PATH_MAX);
-    struct life *used[LUN_PATH_MAX];
-    size_t nused = 0;
+    struct sampled sampled = {0};
 
     for (size_t i = 0; i < MIN(n, LUN_PATH_MAX); i++) {
         struct life *l = life_of(all, disks[i]);
@@ -182,36 +204,33 @@ read_disks(struct block *b, struct device *d)
 
         if (life_sample_disk(l, &t, newest_read_ms(all, l->name), clock_ms()))
             life_sample_port(l, traffic_of_port(l->name));
-        if (is_in_use(b, l->name))
-            used[nused++] = l;
+        add_sampled(&sampled, l, is_in_use(b, l->name));
         start(b, d, l->name, n == 1);
     }
-    return life_of_all(used, nused);
+    return sum_up(&sampled);
 }
 
 /* An NVMe path is in use while it has requests. */
 static struct lun_life
-sample_nvme(struct path_reads *all, const char *head)
+sample_nvme(struct path_reads *all, const char *head, uint64_t probe_ms)
 {
     struct nvme_path paths[LUN_PATH_MAX];
     size_t n = nvme_paths(head, paths, LUN_PATH_MAX);
-    struct life *used[LUN_PATH_MAX];
-    size_t nused = 0;
+    struct sampled sampled = {0};
 
     for (size_t i = 0; i < MIN(n, LUN_PATH_MAX); i++) {
         struct life *l = life_of(all, paths[i].name);
         struct traffic t = traffic_of_nvme(head, &paths[i]);
 
-        if (life_sample_nvme(l, &t, clock_ms()))
+        if (life_sample_nvme(l, &t, probe_ms, clock_ms()))
             life_sample_port(l, traffic_of_controller(head, &paths[i]));
-        if (t.commands > 0)
-            used[nused++] = l;
+        add_sampled(&sampled, l, t.commands > 0);
     }
-    return life_of_all(used, nused);
+    return sum_up(&sampled);
 }
 
 struct lun_path_reads
-path_reads_step(void *opaque, bool send)
+path_reads_step(void *opaque, bool send, uint64_t probe_ms)
 {
     struct block *b = opaque;
     struct device *d = send ? block_device(b) : NULL;
@@ -219,7 +238,7 @@ path_reads_step(void *opaque, bool send)
 
     found.answer_ms = collect(b, &found.refused);
     if (d && nvme_is_head(d->name))
-        found.life = sample_nvme(&b->disks->path_reads, d->name);
+        found.life = sample_nvme(&b->disks->path_reads, d->name, probe_ms);
     else if (d)
         found.life = read_disks(b, d);
     device_put(d);

@@ -8,8 +8,8 @@
 
 #define ATTRIBUTE_MAX (2 * SYSFS_NAME_MAX + 32)
 
-/* Only active namespaces share the tags, and Linux does not say how many are.
- * Assuming more would make an ordinary load look like a full queue. */
+/* Only active namespaces share the tags, and each processor has its own queue.
+ * Linux shows neither, so this only bounds the commands that can fill a queue. */
 #define ACTIVE_NAMESPACES_MAX 8
 
 /* A stalled port holds all its LUNs.  If each plugin then read the counters of
@@ -21,7 +21,9 @@ read_stat(const char *name, const char *attribute)
 {
     enum {
         SECTORS_READ = 2,
+        WRITES = 4,
         SECTORS_WRITTEN = 6,
+        WRITE_TICKS = 7,
         IN_FLIGHT = 8,
         FIELDS
     };
@@ -34,20 +36,44 @@ read_stat(const char *name, const char *attribute)
         fields[i] = strtoull(rest, &rest, 10);
     return (struct traffic){.sectors =
                                 fields[SECTORS_READ] + fields[SECTORS_WRITTEN],
+                            .writes = fields[WRITES],
+                            .writes_ms = fields[WRITE_TICKS],
                             .commands = fields[IN_FLIGHT]};
+}
+
+/* The attribute has the reads in flight, and then the writes. */
+static uint64_t
+read_writing(const char *name, const char *attribute)
+{
+    char text[64];
+    char *rest;
+
+    sysfs_read(name, attribute, text, sizeof text);
+    (void)strtoull(text, &rest, 10);
+    return strtoull(rest, NULL, 10);
 }
 
 struct traffic
 traffic_of_disk(const char *disk)
 {
     struct sysfs_load load = sysfs_load(disk);
-    /* Unlike load.refused, also while the disk is empty. */
-    bool refused = sysfs_read_number(disk, "device/device_blocked") > 0;
+    struct traffic t = read_stat(disk, "stat");
 
-    return (struct traffic){.sectors = read_stat(disk, "stat").sectors,
-                            .commands = load.commands,
-                            .full = load.full,
-                            .refused = refused};
+    t.writing = read_writing(disk, "inflight");
+    t.commands = load.commands;
+    t.full = load.full;
+    /* Unlike load.refused, also while the disk is empty. */
+    t.refused = sysfs_read_number(disk, "device/device_blocked") > 0;
+    return t;
+}
+
+unsigned
+traffic_timeouts(const char *disk)
+{
+    char text[32];
+
+    sysfs_read(disk, "device/iotmo_cnt", text, sizeof text);
+    return (unsigned)strtoul(text, NULL, 16);
 }
 
 static struct traffic
@@ -68,6 +94,9 @@ traffic_of_nvme(const char *head, const struct nvme_path *p)
     char attribute[ATTRIBUTE_MAX];
     uint64_t tags;
 
+    snprintf(attribute, sizeof attribute, "device/%s/%s/inflight",
+             p->controller, p->name);
+    t.writing = read_writing(head, attribute);
     snprintf(attribute, sizeof attribute, "device/%s/sqsize", p->controller);
     tags = sysfs_read_number(head, attribute);
     /* A fabric reserves one tag for its Connect command. */

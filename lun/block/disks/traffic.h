@@ -10,9 +10,11 @@ struct traffic {
     /* Of completed reads and writes.  The counts of commands would not do: they
      * also advance on a dead path, and with each failed dispatch of dm. */
     uint64_t sectors;
-    uint64_t commands; /* in flight */
-    bool full;         /* they may have used up the queue */
-    bool refused;      /* the array has sent one back, so Linux sends no more */
+    uint64_t writes, writes_ms; /* completed, and the sum of their times */
+    uint64_t writing;           /* writes in flight */
+    uint64_t commands;          /* in flight */
+    bool full;                  /* they may have used up the queue */
+    bool refused; /* the array has sent one back, so Linux sends no more */
 };
 
 /* traffic_of_disk - of a SCSI disk.
@@ -22,6 +24,9 @@ struct traffic {
  */
 struct traffic traffic_of_disk(const char *disk);
 struct traffic traffic_of_nvme(const char *head, const struct nvme_path *p);
+
+/* traffic_timeouts - how many commands of a SCSI disk have timed out. */
+unsigned traffic_timeouts(const char *disk);
 
 /* traffic_of_port, traffic_of_controller - a number that rises, modulo 2^32, when
  * a command succeeds on one of the first few LUNs behind the same port. */

@@ -182,7 +182,7 @@ block_async_give(struct block *b, struct block_request *r)
         return -EAGAIN;
     b->io->has_submitter = true;
     r->io.queued = true;
-    block_list_enqueue(&b->io->capped, r);
+    block_list_add(&b->io->capped, r);
     b->io->has_capped = true;
     pthread_cond_signal(&b->io->submitter_wanted);
     return 0;

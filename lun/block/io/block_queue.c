@@ -600,7 +600,7 @@ start_capped_locked(struct block_queue *q, struct block_request *r)
     bool event_loop = q->poll_fd >= 0;
     bool by_worker = !event_loop || (!q->has_ring && r->io.op == LUN_WRITE);
 
-    if (by_worker && block_async_admit(q->b, r, false))
+    if (by_worker && (r->io.probe || block_async_admit(q->b, r, false)))
         return give_locked(r, block_worker_give);
     if (!by_worker && ring_is_ready_locked(q) &&
         block_async_admit(q->b, r, true)) {

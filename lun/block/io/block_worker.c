@@ -10,7 +10,8 @@
 
 /* Any thread gives work; workers take it.  There are as many as were needed
  * at once lately, BLOCK_WORKERS_MAX at most; when so many are stuck, further
- * requests wait, and are taken back unsent when they are abandoned.
+ * requests wait, and are taken back unsent when they are abandoned.  A probe gets
+ * one beyond that limit, or slow flushes would look like silent paths.
  *
  * On a dm-multipath map the reads and writes of owners that wait for one
  * request at a time come here too (block_async.c has the others).
@@ -19,7 +20,8 @@
  * kernel would run them one by one anyway.  They take turns, one system call
  * each (block_bulk.c). */
 
-#define IDLE_MS 10000 /* then a worker ends */
+#define IDLE_MS       10000 /* then a worker ends */
+#define PROBE_WORKERS 8     /* beyond the limit; abandoned probes keep theirs */
 
 /* ---- the work ---------------------------------------------------- */
 
@@ -175,6 +177,12 @@ bulk_is_due_locked(const struct block *b)
     return b->io->bulk.first && !b->io->bulk_busy;
 }
 
+static bool
+probe_is_due_locked(const struct block *b)
+{
+    return b->io->waiting.first && b->io->waiting.first->probe;
+}
+
 /* Requests that a worker could take now. */
 static unsigned
 due_locked(const struct block *b)
@@ -218,7 +226,7 @@ work(void *opaque)
 
     pthread_mutex_lock(&b->io->worker_lock);
     while (await_work_locked(b)) {
-        bool bulk = bulk_is_due_locked(b), again;
+        bool bulk = bulk_is_due_locked(b) && !probe_is_due_locked(b), again;
         struct block_request *r =
             block_list_take(bulk ? &b->io->bulk : &b->io->waiting);
 
@@ -227,12 +235,18 @@ work(void *opaque)
         r->io.queued = false;
         b->io->bulk_busy |= bulk;
         pthread_mutex_unlock(&b->io->worker_lock);
+        b->io->serving++;
         again = bulk ? take_turn(b, r) : serve(b, r, &reader);
+        b->io->serving--;
         pthread_mutex_lock(&b->io->worker_lock);
         b->io->bulk_busy &= !bulk;
         if (again) {
             r->io.queued = r->done == 0;
             block_list_add(&b->io->bulk, r);
+        }
+        if (b->io->workers > BLOCK_WORKERS_MAX && !probe_is_due_locked(b)) {
+            pthread_cond_signal(&b->io->worker_wanted);
+            break;
         }
     }
     b->io->workers--;
@@ -244,13 +258,15 @@ work(void *opaque)
 
 /* returns: false when there is no worker at all and none could be made */
 static bool
-provide_worker_locked(struct block *b)
+provide_worker_locked(struct block *b, const struct lun_io *io)
 {
+    unsigned most = BLOCK_WORKERS_MAX + (io->probe ? PROBE_WORKERS : 0);
+
     if (b->io->workers_idle > due_locked(b)) { /* not all of them spoken for */
         pthread_cond_signal(&b->io->worker_wanted);
         return true;
     }
-    if (b->io->workers < BLOCK_WORKERS_MAX && block_thread(b, work) == 0)
+    if (b->io->workers < most && block_thread(b, work) == 0)
         b->io->workers++;
     return b->io->workers > 0;
 }
@@ -263,7 +279,7 @@ block_worker_give(struct block *b, struct block_request *r)
     SCOPED_LOCK(&b->io->worker_lock);
     bulk = takes_turns_locked(b, &r->io);
     provided = bulk && (b->io->bulk_busy || b->io->bulk.first);
-    if (!provided && !provide_worker_locked(b))
+    if (!provided && !provide_worker_locked(b, &r->io))
         return -EAGAIN;
     r->io.queued = r->done == 0;
     block_list_enqueue(bulk ? &b->io->bulk : &b->io->waiting, r);

@@ -220,9 +220,14 @@ flush_at_array(const struct block_request *r)
 int
 block_flush(struct block_request *r)
 {
-    int err = r->io.cache == VIEW_CACHE_NONE ? flush_by_kernel(r->device)
-                                             : flush_at_array(r);
+    atomic_uint *flushing = &r->q->b->io->flushing;
+    bool after_write = r->io.op != LUN_FLUSH;
+    int err;
 
+    *flushing += after_write;
+    err = r->io.cache == VIEW_CACHE_NONE ? flush_by_kernel(r->device)
+                                         : flush_at_array(r);
+    *flushing -= after_write;
     r->io.flush_failed = err != 0;
     return err;
 }

@@ -24,6 +24,13 @@ block_io_init(struct block *b)
 }
 
 void
+block_io_status(const struct block *b, struct lun_status *st)
+{
+    st->flushing = b->io->flushing > 0;
+    st->backlog = b->io->has_capped || b->io->serving >= BLOCK_WORKERS_MAX;
+}
+
+void
 block_io_stop(struct block *b)
 {
     block_worker_stop(b);
@@ -42,6 +49,7 @@ block_io_fini(struct block *b)
     if (io->reaper_wake >= 0)
         close(io->reaper_wake);
     block_async_fini(b);
+    path_test_fini(&io->path_test);
     pthread_cond_destroy(&io->submitter_wanted);
     pthread_cond_destroy(&io->worker_wanted);
     pthread_mutex_destroy(&io->path_fence.lock);

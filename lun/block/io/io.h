@@ -70,6 +70,12 @@ bool block_bulk_unguarded_locked(const struct block *b);
 /* block_bulk_ms - lun_status.bulk_ms, from what the host's processes announced. */
 uint64_t block_bulk_ms(const struct block *b);
 
+/* block_io_status - fill in lun_status.flushing and .backlog.  Takes no lock. */
+void block_io_status(const struct block *b, struct lun_status *st);
+
+/* path_test_step - as lun_test_paths.  The monitor only. */
+int path_test_step(void *opaque, bool start);
+
 /* block_async_measure - set the cap for d and the free memory.  No lock. */
 void block_async_measure(struct block *b, const struct device *d);
 

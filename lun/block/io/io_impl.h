@@ -9,6 +9,7 @@
 #include "lun/block/io/flush.h"
 #include "lun/block/io/io.h"
 #include "lun/block/io/path_fence.h"
+#include "lun/block/io/path_test.h"
 #include "lun/buffers.h"
 
 #define BLOCK_WORKERS_MAX 64
@@ -25,8 +26,11 @@ struct block_io {
     int reaper_epoll, reaper_wake; /* fixed */
     struct path_fence path_fence;
     struct direct_flushes direct;
+    struct path_test path_test;
 
     _Atomic uint64_t bulk_ms; /* what this process has announced */
+    atomic_uint serving;      /* workers that have a request */
+    atomic_uint flushing;     /* those that flush after a write */
     atomic_bool needs_reaper, has_reaper;
     atomic_ulong aio;        /* the submitter's AIO context; 0: none */
     atomic_uint aio_order;   /* orders submitter and reaper; value unused */
@@ -97,16 +101,16 @@ block_list_add(struct block_list *l, struct block_request *r)
     l->n++;
 }
 
-/* block_list_enqueue - as block_list_add, but see lun_io.probe. */
+/* block_list_enqueue - as block_list_add, but a probe goes first. */
 static inline void
 block_list_enqueue(struct block_list *l, struct block_request *r)
 {
-    if (!r->io.probe || l->n < 2) {
+    if (!r->io.probe || !l->first) {
         block_list_add(l, r);
         return;
     }
-    r->io.next = l->first->next;
-    l->first->next = &r->io;
+    r->io.next = l->first;
+    l->first = &r->io;
     l->n++;
 }
 

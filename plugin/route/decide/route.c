@@ -229,6 +229,16 @@ damp(struct route *r, const struct scene *s)
         slow_down(r, s);
 }
 
+/* Probes pass on a link that loses commands, so they cannot show its repair. */
+static void
+distrust_link(struct route *r, const struct scene *s)
+{
+    bool lossy = evidence_is_lossy(s->view->local_evidence_ms, s->now_ms);
+
+    if (!r->sent_away && (lossy || route_has_waited_enough(r, s)))
+        r->hold_down_ms = s->opt->failback_max_ms;
+}
+
 /* Has the event been deferred?  A tick comes again by itself. */
 static bool
 defers(struct route *r, const struct scene *s)
@@ -554,8 +564,10 @@ static void
 arrived(struct route *r, const struct scene *s, int carrier)
 {
     spare_arrived(&r->spare, route_victims(r, s, carrier) != 0, s->now_ms);
-    if (carrier != r->served_by)
+    if (carrier != r->served_by) {
         chase_arrived(&r->chase, &r->fault, s->view->waited_ms, s->now_ms);
+        r->peer_waits = (struct wait_account){0};
+    }
     r->left = r->called_off = false;
     begin_round(r);
     r->stalled_ms = r->retry_at_ms = r->fencer_ms = 0;
@@ -631,8 +643,10 @@ step_opening(struct route *r, const struct scene *s)
 
     switch (s->ev->kind) {
     case ROUTE_EV_OPENED:
-        if (r->served_by == ROUTE_SELF)
+        if (r->served_by == ROUTE_SELF) {
             damp(r, s);
+            distrust_link(r, s);
+        }
         arrived(r, s, r->peer);
         r->served_by = r->peer;
         return enter(r, s, ROUTE_REDIRECTED, NULL, ROUTE_DO_NOTHING);

@@ -92,6 +92,7 @@ struct route_peer {
     bool recovering;   /* it says that it is registering again */
     bool readonly;     /* it says that it would serve only reads */
     bool fenced_us;    /* it says that its host has fenced ours */
+    bool tests;        /* it can give EVIDENCE_TESTED */
     uint64_t heard_ms; /* when it last said that it would serve; 0: never */
     uint64_t lag_ms;   /* how long its commands took then: verdict_lag_ms */
     uint64_t evidence_ms[EVIDENCE_KINDS];
@@ -126,10 +127,12 @@ struct route_view {
     uint64_t key_asked_ms, key_changed_ms;
     bool fence_costly;     /* a failover fences, and that is not proven cheap */
     bool fence_stalls_all; /* and it drops the commands of every host */
+    bool fence_blocks_lun; /* no command runs while it waits for a held write */
     bool path_fence;       /* lun_status.path_fence */
     bool unsaved;          /* the state directory is not writable */
     bool local_dead_path;  /* Linux has given up a path, or blocks it */
     bool local_one_path;   /* one path is silent, and another one works */
+    uint64_t local_evidence_ms[EVIDENCE_KINDS];
     uint64_t oldest_ms;    /* age of the oldest request in flight; 0: none */
     uint64_t waited_ms;    /* the same with queued ones, and earlier attempts */
     bool hung;             /* a request is older than a drain would allow */
@@ -217,6 +220,7 @@ struct route {
     uint64_t retry_at_ms; /* QUEUEING: when the next round begins */
     uint64_t spent_ms, counted_ms; /* of WAIT_BUDGET_MS, and until when */
     bool had_choice;               /* a peer could have served then */
+    struct wait_account local_waits, peer_waits; /* the latter: of served_by */
     bool called_off;               /* a failover was, during this fault */
     struct fault_state fault;
     struct fault_peer outages[ROUTE_PEERS_MAX];
@@ -282,6 +286,13 @@ void route_left(struct route *r);
  * what they say.  Ticks must come at least as often. */
 unsigned route_news_ms(const struct route *r, const struct route_options *opt,
                        const struct route_view *view, uint64_t now_ms);
+
+/* route_peers_to_test - the set of peers whose paths a move needs tested. */
+uint64_t route_peers_to_test(const struct route *r, const struct scene *s);
+
+/* route_spares_others - does the route wait for Linux without a limit, because a
+ * fence would stall every host? */
+bool route_spares_others(const struct route *r, const struct scene *s);
 
 /* route_is_last_resort - the target fails all our probes, and the peers have
  * had time to show that they do better.  Requests may still succeed on local

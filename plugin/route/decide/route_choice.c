@@ -69,6 +69,35 @@ is_better(const struct route *r, const struct scene *s, uint64_t lag_ms,
     return bar == 0 || 2 * (lag_ms + age_ms + s->opt->probe_interval_ms) <= bar;
 }
 
+/* The fault can seem to end and begin again while one request waits. */
+static bool
+lacks_test(const struct route *r, const struct scene *s, int peer)
+{
+    const struct route_peer *p = &s->view->peers[peer];
+    uint64_t tested_ms = p->evidence_ms[EVIDENCE_TESTED];
+
+    return p->tests &&
+           (!tested_ms || (tested_ms < r->fault.began_ms &&
+                           tested_ms + s->view->oldest_ms < s->now_ms));
+}
+
+/* Is the peer better in the respect in which the route is bad?  One that cannot test
+ * its paths has only its probes to show. */
+static bool
+loses_nothing(const struct route *r, const struct scene *s, int peer)
+{
+    const struct route_peer *p = &s->view->peers[peer];
+    uint64_t began_ms = r->fault.began_ms;
+
+    if (!route_needs_test(r, s))
+        return true;
+    /* Writes that completed just after ours began to hang show nothing. */
+    if (route_only_writes_hang(r, s) &&
+        p->evidence_ms[EVIDENCE_WROTE] < began_ms + (s->now_ms - began_ms) / 2)
+        return false;
+    return !lacks_test(r, s, peer);
+}
+
 /* A peer that has carried our writes needs none: any other route would fence it. */
 static bool
 has_evidence(const struct route *r, const struct scene *s, int peer)
@@ -79,7 +108,8 @@ has_evidence(const struct route *r, const struct scene *s, int peer)
            (suspects_peers(s->view->suspects) & route_bit(peer)) ||
            (ms[EVIDENCE_PROBED] >= r->fault.fresh_ms &&
             (ms[EVIDENCE_WHOLE] >= r->fault.fresh_ms ||
-             !route_may_be_one_path(r, s)));
+             !route_may_be_one_path(r, s)) &&
+            loses_nothing(r, s, peer));
 }
 
 static bool
@@ -190,6 +220,22 @@ route_news_ms(const struct route *r, const struct route_options *opt,
         return 0;
     return now_ms < r->fault.noticed_ms + ROUTE_REFRESH_MS ? ROUTE_HURRY_MS
                                                            : ROUTE_REFRESH_MS;
+}
+
+/* A test can take long on a busy array, so for lost commands it runs while the
+ * budget lasts.  A silent path is mostly given up before that ends. */
+uint64_t
+route_peers_to_test(const struct route *r, const struct scene *s)
+{
+    uint64_t peers = 0;
+
+    if (!route_needs_test(r, s) || route_spares_others(r, s))
+        return 0;
+    for (int i = 0; i < (int)s->opt->npeers; i++)
+        if (i != r->served_by && lacks_test(r, s, i) &&
+            (route_loses_commands(r, s) || may_open(r, s, i, false)))
+            peers |= route_bit(i);
+    return peers;
 }
 
 bool

@@ -42,6 +42,21 @@ uint64_t route_victims(const struct route *r, const struct scene *s, int peer);
 /* route_may_be_one_path - could a single silent path explain the late route? */
 bool route_may_be_one_path(const struct route *r, const struct scene *s);
 
+/* route_evidence - the evidence_ms of the host that carried the I/O last. */
+const uint64_t *route_evidence(const struct route *r, const struct scene *s);
+
+/* route_loses_commands - has the route lately lost commands on paths that work? */
+bool route_loses_commands(const struct route *r, const struct scene *s);
+
+/* route_only_writes_hang - is the route late, although all its reads complete? */
+bool route_only_writes_hang(const struct route *r, const struct scene *s);
+
+/* route_needs_test - must the next peer show that it loses no commands? */
+bool route_needs_test(const struct route *r, const struct scene *s);
+
+/* route_has_waited_enough - have the route's waits for Linux used up the budget? */
+bool route_has_waited_enough(const struct route *r, const struct scene *s);
+
 /* route_wait_for - what rules out a move to this peer or ROUTE_SELF for now. */
 enum wait_reason route_wait_for(const struct route *r, const struct scene *s,
                                 int to);

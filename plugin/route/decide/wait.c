@@ -48,6 +48,77 @@ const struct wait_row wait_table[WAIT_REASONS] = {
                     "the paths respond or a better peer accepts"},
 };
 
+/* Does the route that is late still have a path that responds promptly?
+ * A peer first needs a moment to find out. */
+static bool
+has_working_path(const struct route *r, const struct scene *s)
+{
+    const struct route_peer *p;
+    uint64_t heard_ms;
+
+    if (r->served_by == ROUTE_SELF)
+        return s->view->local_responds;
+    p = &s->view->peers[r->served_by];
+    heard_ms =
+        MAX(p->evidence_ms[EVIDENCE_IMPAIRED], p->evidence_ms[EVIDENCE_PROBED]);
+    return p->ready && s->now_ms < MAX(heard_ms, r->fault.noticed_ms) +
+                                       s->opt->probe_timeout_ms;
+}
+
+bool
+route_loses_commands(const struct route *r, const struct scene *s)
+{
+    return evidence_is_lossy(route_evidence(r, s), s->now_ms) &&
+           (r->served_by == ROUTE_SELF || has_working_path(r, s));
+}
+
+/* Does another host have all its paths, so that the fault is this route's own?
+ * For lost commands, a test of the peers decides that later. */
+static bool
+is_own_fault(const struct route *r, const struct scene *s)
+{
+    if (route_loses_commands(r, s) ||
+        (r->served_by != ROUTE_SELF && s->view->local_usable))
+        return true;
+    for (int i = 0; i < (int)s->opt->npeers; i++) {
+        const uint64_t *ms = s->view->peers[i].evidence_ms;
+
+        if (i != r->served_by && ms[EVIDENCE_WHOLE] >= r->fault.began_ms &&
+            ms[EVIDENCE_IMPAIRED] < r->fault.began_ms)
+            return true;
+    }
+    return false;
+}
+
+/* Waiting for Linux once is cheaper than a costly fence.  Waiting again and again
+ * is not, so the time of each wait counts, and that of overlapping waits once. */
+static void
+add_up_waits(struct route *r, const struct scene *s)
+{
+    struct wait_account *a =
+        r->served_by == ROUTE_SELF ? &r->local_waits : &r->peer_waits;
+    uint64_t sent_ms = s->now_ms - MIN(s->view->oldest_ms, s->now_ms);
+
+    if (s->now_ms >= a->until_ms + WAIT_FORGET_MS)
+        a->total_ms = 0;
+    if (r->fault.kind != FAULT_LATE || route_holds(r->phase) ||
+        !(s->view->fence_costly || s->view->path_fence) ||
+        !has_working_path(r, s) || !is_own_fault(r, s))
+        return;
+    a->total_ms += s->now_ms - MAX(sent_ms, a->until_ms);
+    a->until_ms = s->now_ms;
+}
+
+bool
+route_has_waited_enough(const struct route *r, const struct scene *s)
+{
+    const struct wait_account *a =
+        r->served_by == ROUTE_SELF ? &r->local_waits : &r->peer_waits;
+
+    return a->total_ms >= WAIT_BUDGET_MS &&
+           s->now_ms < a->until_ms + WAIT_FORGET_MS;
+}
+
 /* While no other route could serve, waiting saves nothing.  If that time counted,
  * all hosts would fail over to the first one that recovers from a long outage. */
 void
@@ -55,6 +126,7 @@ route_spend(struct route *r, const struct scene *s)
 {
     uint64_t fault_ms = r->fault.kind ? s->now_ms - r->fault.began_ms : 0;
 
+    add_up_waits(r, s);
     if (r->had_choice)
         r->spent_ms += s->now_ms - r->counted_ms;
     if (!r->left)
@@ -102,6 +174,32 @@ route_may_be_one_path(const struct route *r, const struct scene *s)
     return route_bar_ms(r, s) > 0 &&
            (r->served_by != ROUTE_SELF || s->view->local_one_path ||
             (s->view->local_usable && !s->view->own_initiator));
+}
+
+const uint64_t *
+route_evidence(const struct route *r, const struct scene *s)
+{
+    return r->served_by == ROUTE_SELF
+               ? s->view->local_evidence_ms
+               : s->view->peers[r->served_by].evidence_ms;
+}
+
+bool
+route_only_writes_hang(const struct route *r, const struct scene *s)
+{
+    uint64_t said_ms = route_evidence(r, s)[EVIDENCE_UNWRITTEN];
+
+    return r->fault.kind == FAULT_LATE && said_ms &&
+           s->now_ms < said_ms + 2 * (uint64_t)s->opt->probe_timeout_ms;
+}
+
+/* A costly fence that Linux would make needless also calls for that much proof. */
+bool
+route_needs_test(const struct route *r, const struct scene *s)
+{
+    return route_may_be_one_path(r, s) &&
+           (route_loses_commands(r, s) ||
+            (s->view->fence_costly && has_working_path(r, s)));
 }
 
 /* Are there ready peers, and do all of them wait for the array as we do? */
@@ -174,23 +272,6 @@ keys_change(const struct scene *s)
     uint64_t last_ms = MAX(s->view->key_changed_ms, asked_ms);
 
     return asked_ms && s->now_ms < last_ms + KEY_GAP_MS + (last_ms - asked_ms);
-}
-
-/* Does the route that is late still have a path that responds promptly?
- * A peer first needs a moment to find out. */
-static bool
-has_working_path(const struct route *r, const struct scene *s)
-{
-    const struct route_peer *p;
-    uint64_t heard_ms;
-
-    if (r->served_by == ROUTE_SELF)
-        return s->view->local_responds;
-    p = &s->view->peers[r->served_by];
-    heard_ms =
-        MAX(p->evidence_ms[EVIDENCE_IMPAIRED], p->evidence_ms[EVIDENCE_PROBED]);
-    return p->ready && s->now_ms < MAX(heard_ms, r->fault.noticed_ms) +
-                                       s->opt->probe_timeout_ms;
 }
 
 /* The proxy limits that time, and needs a moment to say so. */
@@ -270,15 +351,41 @@ awaits_fencer(const struct route *r, const struct scene *s)
             s->now_ms < v->local_steady_ms + ROUTE_FENCER_MS);
 }
 
-/* A host whose own paths work waits for its peer's Linux within the budget.  Where
- * its fence would make every host wait as long, it waits to the end. */
+bool
+route_spares_others(const struct route *r, const struct scene *s)
+{
+    const struct route_view *v = s->view;
+
+    return v->fence_costly &&
+           (v->fence_stalls_all ||
+            (v->fence_blocks_lun && route_only_writes_hang(r, s)));
+}
+
+/* A costly fence is put off within the budget.  Where it would make every host wait
+ * as long, Linux gets all the time that it needs. */
+static bool
+saves_fence(const struct route *r, const struct scene *s)
+{
+    return route_spares_others(r, s) ||
+           (s->view->fence_costly && !route_has_waited_enough(r, s));
+}
+
 enum wait_reason
 route_wait_for_peer(const struct route *r, const struct scene *s)
 {
     enum wait_reason why =
-        s->view->fence_stalls_all ? WAIT_MULTIPATH : WAIT_PEER_RETRY;
+        route_spares_others(r, s) ? WAIT_MULTIPATH : WAIT_PEER_RETRY;
 
-    return s->view->fence_costly && route_may_wait(r, why) ? why : WAIT_NONE;
+    return saves_fence(r, s) && route_may_wait(r, why) ? why : WAIT_NONE;
+}
+
+/* The local paths are not tested, but are known by what they have lost. */
+static bool
+home_is_no_better(const struct route *r, const struct scene *s)
+{
+    return route_loses_commands(r, s) &&
+           (evidence_is_lossy(s->view->local_evidence_ms, s->now_ms) ||
+            route_only_writes_hang(r, s));
 }
 
 enum wait_reason
@@ -293,8 +400,11 @@ route_wait_for(const struct route *r, const struct scene *s, int to)
                       suspects_obstacle(v->suspects, ROUTE_SELF, 0));
     bool late = to != r->served_by && route_bar_ms(r, s) > 0;
     bool works = has_working_path(r, s);
+    /* On a busy array, every peer has a late read now and then. */
+    bool test_decides =
+        new_peer && v->peers[to].tests && route_loses_commands(r, s);
     bool shared =
-        new_peer && route_may_be_one_path(r, s) &&
+        new_peer && !test_decides && route_may_be_one_path(r, s) &&
         v->peers[to].evidence_ms[EVIDENCE_IMPAIRED] >= r->fault.began_ms;
     enum wait_reason retry =
         to == ROUTE_SELF ? route_wait_for_peer(r, s) : WAIT_MULTIPATH;
@@ -304,10 +414,13 @@ route_wait_for(const struct route *r, const struct scene *s, int to)
         [WAIT_RECONNECT] = avoidable && local && v->local_reconnects &&
                            (r->phase == ROUTE_LOCAL || !v->local_usable),
         [WAIT_PEER_RETRY] = late && works && retry == WAIT_PEER_RETRY,
-        [WAIT_MULTIPATH] = late && works && retry == WAIT_MULTIPATH &&
-                           (v->fence_costly || shared),
-        [WAIT_PATH_RETRY] = (avoidable && works && r->called_off) ||
-                            (late && works && local && v->path_fence) || shared,
+        [WAIT_MULTIPATH] =
+            late && works &&
+            (shared || (retry == WAIT_MULTIPATH && saves_fence(r, s)) ||
+             (to == ROUTE_SELF && home_is_no_better(r, s))),
+        [WAIT_PATH_RETRY] = (avoidable && works && r->called_off) || shared ||
+                            (late && works && local && v->path_fence &&
+                             !route_has_waited_enough(r, s)),
         [WAIT_BUSY] = late && route_is_busy(r, s),
         [WAIT_KEY_QUEUE] = avoidable && keys_change(s),
         [WAIT_RECOVERY] = avoidable && may_recover(r, s, to),
@@ -359,7 +472,8 @@ route_wait(const struct route *r, const struct scene *s)
         return WAIT_START;
     if (r->phase == ROUTE_LOCAL && v->local_reconnects)
         return WAIT_RECONNECT;
-    if (!route_holds(r->phase) && has_working_path(r, s) && v->fence_costly)
+    if (!route_holds(r->phase) && has_working_path(r, s) &&
+        (v->fence_costly || route_loses_commands(r, s)))
         return WAIT_MULTIPATH;
     if (r->fencer != ROUTE_SELF && abort_runs(r, s))
         return WAIT_FENCE;

@@ -3,9 +3,18 @@
 #ifndef DETOUR_PLUGIN_WAIT_H
 #define DETOUR_PLUGIN_WAIT_H
 
+#include <stdint.h>
+
 /* For all optional waits together.  A failover must fit between this and the
  * 30 s after which some guests give up. */
 #define WAIT_BUDGET_MS 20000
+
+/* For how long one route's requests have waited for Linux to save a fence.  It is
+ * forgotten after WAIT_FORGET_MS without such a wait. */
+#define WAIT_FORGET_MS 600000
+struct wait_account {
+    uint64_t total_ms, until_ms;
+};
 
 /* If peers are ruled out for different reasons, the first one is reported. */
 enum wait_reason {

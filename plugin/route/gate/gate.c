@@ -625,8 +625,10 @@ gate_local_requests(struct gate *g)
     SCOPED_LOCK(&g->lock);
     TAILQ_FOREACH(rq, &g->requests, entry)
         if (rq->inside && g->route.peer == ROUTE_SELF &&
-            (r.oldest_ms == 0 || rq->entered_ms < r.oldest_ms))
+            (r.oldest_ms == 0 || rq->entered_ms < r.oldest_ms)) {
             r.oldest_ms = rq->entered_ms;
+            r.oldest_op = rq->op;
+        }
     return r;
 }
 

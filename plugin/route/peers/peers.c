@@ -104,6 +104,8 @@ peers_create(const struct config *cfg, const struct config_lun *lun,
     }
     name.need = EXPORT_NEED_EVIDENCE; /* of the same length */
     export_name_format(&name, p->refresh_name);
+    name.need = EXPORT_NEED_TEST;
+    export_name_format(&name, p->test_name);
     list_peers(p, cfg);
     for (size_t i = 0; lun->fence == CONFIG_FENCE_PR && i < p->npeers; i++)
         p->peers[i].numbers = (struct export_numbers){
@@ -391,6 +393,7 @@ listen_locked(const struct peers *p, struct peer *peer, struct route_peer *out)
             out->lag_ms = info.lag_ms;
             out->readonly = st.flags & NBD_FLAG_READ_ONLY;
             out->fenced_us = info.fenced;
+            out->tests = info.tests;
             take_evidence(p, peer, &info, asked_ms);
         }
     }
@@ -400,7 +403,7 @@ listen_locked(const struct peers *p, struct peer *peer, struct route_peer *out)
 }
 
 void
-peers_refresh(struct peers *p, unsigned every_ms)
+peers_refresh(struct peers *p, unsigned every_ms, uint64_t to_test)
 {
     uint64_t now = clock_ms();
 
@@ -410,7 +413,8 @@ peers_refresh(struct peers *p, unsigned every_ms)
     for (size_t i = 0; i < p->npeers; i++)
         for (size_t j = 0; j < LINKS_MAX; j++)
             if (p->peers[i].links[j])
-                link_refresh(p->peers[i].links[j]);
+                link_refresh(p->peers[i].links[j],
+                             to_test >> i & 1 ? p->test_name : p->refresh_name);
 }
 
 void
@@ -482,7 +486,6 @@ make_link(struct peers *p, struct peer *peer, size_t i)
         .port = peer->host->port,
         .tls_dir = p->tls_dir,
         .info_name = p->info_name,
-        .refresh_name = p->refresh_name,
         .link_timeout_ms = t->link_timeout,
         .open_timeout_ms = t->open_timeout,
         .standby_interval_ms = t->standby_interval,

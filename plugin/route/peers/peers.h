@@ -79,8 +79,9 @@ void peers_view(struct peers *p, const struct peers_lun *want,
                 struct route_peer *out);
 
 /* peers_refresh - ask the peers now how they are, and for new evidence, at most
- * once in every_ms; changed reports their answers.  threads: the router's */
-void peers_refresh(struct peers *p, unsigned every_ms);
+ * once in every_ms; changed reports their answers.  Those in the set to_test also
+ * test their paths.  threads: the router's */
+void peers_refresh(struct peers *p, unsigned every_ms, uint64_t to_test);
 
 /* peers_learn - what a peer says of the LUN, when we could not ask it
  * ourselves: size (and block size) of an export whose identity is want->id.

@@ -47,6 +47,7 @@ struct peers {
     const char *tls_dir;
     char client[EXPORT_WORD_MAX];
     char info_name[EXPORT_NAME_MAX + 1], refresh_name[EXPORT_NAME_MAX + 1];
+    char test_name[EXPORT_NAME_MAX + 1];
     void (*changed)(void *opaque);
     void *opaque;
     /* the router's thread only */

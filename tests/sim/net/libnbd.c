@@ -396,7 +396,7 @@ REPLACE(int, nbd_set_export_name, struct nbd_handle *h, const char *name)
     h->name = strdup(name);
     if (pad)
         strcpy(h->name + (pad - name) + strlen("&pad="),
-               strchrnul(pad + 1, '&') - 1); /* export_name.need */
+               strchrnul(pad + 1, '&') - 2); /* export_name.need */
     return 0;
 }
 

@@ -67,7 +67,8 @@ check "gone waits for a rebooted peer whose fence fails, because it has carried 
 check "a VM's start fences no host if all have booted before the SAN" \
     holds 'fences == 0' think_ms=1000 bulk=no story='cut@10+80 reboot@11+5 start-vm:1@60'
 
-site=(seeds=5 bulk=no 'story=redirect:1+40 hang:2@2+40 lease:1@2.3+50')
+# On SCST, host 2 does not fail over for its own hung writes, which would fence it.
+site=(seeds=5 bulk=no aborts=silent pr_order=exclusive 'story=redirect:1+40 hang:2@2+40 lease:1@2.3+50')
 check "a peer has a dead client's write fenced" holds '!stale && others < 0.2' "${site[@]}"
 check "which would otherwise land" finds data without=left-behind "${site[@]}"
 check "a peer that an NVMe target has forgotten costs the booted host no series of fences" \

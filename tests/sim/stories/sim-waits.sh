@@ -14,8 +14,8 @@ for array in aborts=silent preempt=partial proven=no; do
     check "but the loss of all paths does" \
         holds 'failovers >= 1 && h[1] < 5' "${site[@]}" $array story=unplug:1+8
 done
-check "Fibre Channel's longer timeout is waited for too" \
-    holds 'failovers == 0 && excess < 1' "${site[@]}" aborts=silent initiator=fc story=stall:1/0+25
+check "on Fibre Channel, Linux gets its time within the budget too" \
+    holds 'failovers == 0 && excess < 1' "${site[@]}" aborts=silent initiator=fc story=stall:1/0+19
 check "a peer is not fenced for one silent path" \
     holds 'fences == 0' "${site[@]}" aborts=silent story='redirect:1+25 cut:2/0@2+20'
 check "nor at failback, if that takes a reset that drops commands" \

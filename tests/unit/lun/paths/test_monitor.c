@@ -200,7 +200,8 @@ __wrap_lun_check_registration(struct lun *l, uint64_t deadline_ms)
 }
 
 void __wrap_lun_check_epoch(struct lun *l);
-struct lun_path_reads __wrap_lun_read_paths(struct lun *l, bool send);
+struct lun_path_reads __wrap_lun_read_paths(struct lun *l, bool send,
+                                            uint64_t probe_ms);
 
 bool __wrap_lun_get_keys(struct lun *l, struct lun_keys *k);
 
@@ -231,8 +232,9 @@ __wrap_lun_check_epoch(struct lun *l)
 }
 
 struct lun_path_reads
-__wrap_lun_read_paths(struct lun *l, bool send)
+__wrap_lun_read_paths(struct lun *l, bool send, uint64_t probe_ms)
 {
+    (void)probe_ms;
     (void)l;
     (void)send;
     return (struct lun_path_reads){0};

@@ -408,7 +408,7 @@ void __wrap_link_end(struct link *k);
 void __wrap_link_destroy(struct link *k);
 bool __wrap_link_try_destroy(struct link *k);
 void __wrap_link_get_status(struct link *k, struct link_status *st);
-void __wrap_link_refresh(struct link *k);
+void __wrap_link_refresh(struct link *k, const char *name);
 const char *__wrap_link_address(const struct link *k);
 int __wrap_link_go_begin(struct link *k, const char *name,
                          uint64_t deadline_ms);
@@ -479,8 +479,9 @@ __wrap_link_get_status(struct link *k, struct link_status *st)
 }
 
 void
-__wrap_link_refresh(struct link *k)
+__wrap_link_refresh(struct link *k, const char *name)
 {
+    (void)name;
     (void)k;
 }
 

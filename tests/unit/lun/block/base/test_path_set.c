@@ -60,10 +60,52 @@ test_removed_or_replaced_path_is_a_change(void **state)
     assert_false(path_set_is_steady(&now, &one_failed_earlier, SENT_MS));
 }
 
+static void
+test_only_a_single_path_with_new_timeouts_is_named(void **state)
+{
+    struct path_set before = one_failed_earlier, now;
+
+    (void)state;
+    before.paths[1].state = LUN_PATH_GOOD;
+    before.paths[0].link_up = before.paths[1].link_up = true;
+    before.paths[0].timeouts = before.paths[1].timeouts = 7;
+    now = before;
+    path_set_carry(&now, &before, SENT_MS);
+    assert_string_equal(path_set_lossy(&now, SENT_MS), "");
+    now.paths[1].timeouts++;
+    path_set_carry(&now, &before, SENT_MS);
+    assert_string_equal(path_set_lossy(&now, SENT_MS), "nvme0c1n1");
+    assert_string_equal(path_set_lossy(&now, SENT_MS + 600000), "");
+    now.paths[0].timeouts++;
+    path_set_carry(&now, &before, SENT_MS);
+    assert_string_equal(path_set_lossy(&now, SENT_MS), "");
+}
+
+static void
+test_a_second_failure_names_a_path_whose_link_stays_up(void **state)
+{
+    struct path_set before = one_failed_earlier, now;
+
+    (void)state;
+    before.paths[1].state = LUN_PATH_GOOD;
+    before.paths[1].link_up = true;
+    for (int failures = 1; failures <= 2; failures++) {
+        assert_string_equal(path_set_lossy(&before, SENT_MS), "");
+        now = before;
+        now.paths[1].failures++;
+        path_set_carry(&now, &before, SENT_MS);
+        before = now;
+    }
+    assert_string_equal(path_set_lossy(&now, SENT_MS), "nvme0c1n1");
+}
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(
+            test_a_second_failure_names_a_path_whose_link_stays_up),
+        cmocka_unit_test(test_only_a_single_path_with_new_timeouts_is_named),
         cmocka_unit_test(test_path_that_failed_before_the_write_is_no_change),
         cmocka_unit_test(test_failure_that_is_not_recorded_yet_is_a_change),
         cmocka_unit_test(test_path_that_returned_during_the_write_is_a_change),

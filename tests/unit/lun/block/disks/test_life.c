@@ -45,9 +45,9 @@ test_sectors_count_for_the_time_of_the_earlier_sample(void **state)
     struct life l = {0};
 
     (void)state;
-    life_sample_nvme(&l, &(struct traffic){.sectors = 8}, 1000);
+    life_sample_nvme(&l, &(struct traffic){.sectors = 8}, 0, 1000);
     assert_int_equal(l.signs.worked_ms, 0);
-    life_sample_nvme(&l, &(struct traffic){.sectors = 16}, 4000);
+    life_sample_nvme(&l, &(struct traffic){.sectors = 16}, 0, 4000);
     assert_int_equal(l.signs.worked_ms, 1000);
 }
 
@@ -94,10 +94,70 @@ test_a_lost_read_is_no_full_queue(void **state)
     assert_false(life_sample_disk(&l, &t, 9000, 10250));
 }
 
+static bool
+nvme_is_held(struct life *l, uint64_t commands, uint64_t probe_ms,
+             uint64_t now_ms)
+{
+    const struct traffic t = {.commands = commands, .full = true};
+
+    return life_sample_nvme(l, &t, probe_ms, now_ms);
+}
+
+static void
+test_an_nvme_queue_that_takes_commands_after_the_probe_is_not_full(void **state)
+{
+    struct life l = {0};
+
+    (void)state;
+    assert_true(nvme_is_held(&l, 16, 900, 1000));
+    assert_false(nvme_is_held(&l, 31, 900, 1250));
+    assert_false(nvme_is_held(&l, 31, 900, 1500));
+}
+
+static void
+test_an_nvme_queue_may_have_filled_just_before_the_probe(void **state)
+{
+    struct life l = {0};
+
+    (void)state;
+    nvme_is_held(&l, 100, 0, 1000);
+    assert_true(nvme_is_held(&l, 127, 1200, 1250));
+    assert_true(nvme_is_held(&l, 127, 1200, 1500));
+}
+
+static struct lun_writes
+sample_writes(struct life *l, struct traffic t, uint64_t now_ms)
+{
+    life_sample_disk(l, &t, 0, now_ms);
+    return life_of_writes(&l, 1);
+}
+
+static void
+test_writes_flow_only_while_they_are_prompt_or_absent(void **state)
+{
+    struct life l = {0};
+    struct traffic t = {0};
+
+    (void)state;
+    assert_int_equal(sample_writes(&l, t, 1000).flowing_ms, 1000);
+    t = (struct traffic){.writing = 1, .writes = 2, .writes_ms = 9000};
+    assert_int_equal(sample_writes(&l, t, 2000).done_ms, 1000);
+    assert_int_equal(sample_writes(&l, t, 3000).prompt_ms, 0);
+    assert_int_equal(sample_writes(&l, t, 4000).flowing_ms, 1000);
+    t.writes++;
+    assert_int_equal(sample_writes(&l, t, 5000).prompt_ms, 4000);
+    assert_int_equal(sample_writes(&l, t, 6000).flowing_ms, 4000);
+}
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(
+            test_an_nvme_queue_that_takes_commands_after_the_probe_is_not_full),
+        cmocka_unit_test(
+            test_an_nvme_queue_may_have_filled_just_before_the_probe),
+        cmocka_unit_test(test_writes_flow_only_while_they_are_prompt_or_absent),
         cmocka_unit_test(test_a_lost_read_is_no_full_queue),
         cmocka_unit_test(test_a_read_that_adds_no_command_is_held),
         cmocka_unit_test(

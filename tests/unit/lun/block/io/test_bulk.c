@@ -5,6 +5,7 @@
 #include <stdatomic.h>
 
 #include "lun/block/io/io_impl.h"
+#include "tests/unit/lun/block/no_ring.h"
 
 #define MIB   (UINT64_C(1) << 20)
 #define CALLS 256
@@ -47,6 +48,21 @@ __wrap_pwrite(int fd, const void *buf, size_t count, off_t at)
     return -1;
 }
 
+int __real_fdatasync(int fd);
+int __wrap_fdatasync(int fd);
+
+static atomic_bool hold_flushes;
+static atomic_uint held_flushes;
+
+int
+__wrap_fdatasync(int fd)
+{
+    held_flushes += hold_flushes;
+    while (hold_flushes)
+        usleep(1000);
+    return __real_fdatasync(fd);
+}
+
 static struct lun_io *
 submit(enum lun_op op, uint64_t offset, uint64_t count)
 {
@@ -80,6 +96,32 @@ test_a_flush_passes_more_zeroes_than_there_are_workers(void **state)
         submit(LUN_ZERO, i * MIB, MIB);
     assert_int_equal(carry_out(q, LUN_FLUSH, 0, 0, 0), 0);
     assert_int_equal(calls.n, 1);
+    complete(2 * BLOCK_WORKERS_MAX, 0);
+}
+
+static void
+test_a_probe_passes_flushes_that_occupy_every_worker(void **state)
+{
+    struct lun_queue *probes;
+    struct lun_io *io;
+
+    (void)state;
+    no_ring = true; /* so that a read needs a worker, as on dm-multipath */
+    probes = lun_queue_create(l);
+    no_ring = false;
+    hold_flushes = true;
+    for (unsigned i = 0; i < 2 * BLOCK_WORKERS_MAX; i++)
+        lun_submit(q, request(q, LUN_FLUSH, 0, 0, 0));
+    eventually(held_flushes == BLOCK_WORKERS_MAX);
+    assert_true(status_of(l).backlog);
+    io = request(probes, LUN_READ, 0, 4096, 0);
+    io->probe = true;
+    lun_submit(probes, io);
+    assert_int_equal(lun_reap(probes, &io, 1, soon()), 1);
+    assert_int_equal(io->error, 0);
+    lun_io_put(io);
+    lun_queue_destroy(probes);
+    hold_flushes = false;
     complete(2 * BLOCK_WORKERS_MAX, 0);
 }
 
@@ -221,10 +263,10 @@ test_only_adjacent_trims_share_a_call_and_its_error(void **state)
 }
 
 static void
-test_a_probe_waits_only_for_the_first_request(void **state)
+test_a_probe_waits_for_no_request(void **state)
 {
     struct block_request r[4] = {[3].io.probe = true};
-    const unsigned order[] = {0, 3, 1, 2};
+    const unsigned order[] = {3, 0, 1, 2};
     struct block_list list = {0};
 
     (void)state;
@@ -251,7 +293,7 @@ setup(void **state)
 static int
 teardown(void **state)
 {
-    calls.hold = false;
+    calls.hold = hold_flushes = false;
     lun_queue_destroy(q);
     lun_destroy(l, soon());
     return fixture_teardown(state);
@@ -272,7 +314,8 @@ main(void)
         test(test_a_long_request_takes_turns_with_others),
         test(test_an_abandoned_request_gets_no_more_turns),
         test(test_only_adjacent_trims_share_a_call_and_its_error),
-        test(test_a_probe_waits_only_for_the_first_request),
+        test(test_a_probe_passes_flushes_that_occupy_every_worker),
+        test(test_a_probe_waits_for_no_request),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
