@@ -29,12 +29,12 @@ fence_forget_hosts_with_keys(struct fence_memory *m)
 
 /* Two threads' readings can complete in either order.  The older one would look
  * like a restart of PRGENERATION, and cost the next fence a LUN RESET.  A real
- * restart shows in the next reading. */
+ * restart shows in the next reading.  Within one millisecond the order is unknown. */
 bool
 fence_is_overtaken(const struct fence_memory *m, const struct lun_keys *keys)
 {
     return keys->reserved && keys->generation < m->keys.generation &&
-           keys->asked_ms < m->keys.answered_ms;
+           keys->asked_ms <= m->keys.answered_ms;
 }
 
 void

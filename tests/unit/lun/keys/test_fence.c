@@ -120,6 +120,7 @@ setup(void **state)
 {
     (void)state;
     array = (struct lun_keys){.reserved = true, .usable = true};
+    array.asked_ms = UINT64_MAX; /* after each earlier answer */
     memory = (struct fence_memory){.cluster = CLUSTER};
     nexus = 1;
     own = new_key(B);
@@ -664,13 +665,26 @@ test_overtaken_reading_costs_no_reset(void **state)
     struct lun_keys older = array;
 
     (void)state;
-    array.asked_ms = array.answered_ms = 1;
+    older.asked_ms = 0;
+    array.answered_ms = 1;
     assert_int_equal(resets_to_fence(H), 0);
     fence_follow(&memory, &older);
     fence = (struct fence){.host = H};
     assert_int_equal(fence_next(&fence, &memory, &older, nexus, own),
                      FENCE_WAIT);
     assert_int_equal(next(), FENCE_DONE);
+}
+
+static void
+test_reading_overtaken_within_a_millisecond_costs_no_reset(void **state)
+{
+    struct lun_keys older = array;
+
+    (void)state;
+    older.asked_ms = older.answered_ms = array.answered_ms = 1;
+    assert_int_equal(resets_to_fence(H), 0);
+    fence_follow(&memory, &older);
+    assert_int_equal(resets_to_fence(H), 0);
 }
 
 static void
@@ -1037,6 +1051,7 @@ main(void)
         test(test_RESTART_lower_generation_ends_the_memory),
         test(test_UNRESERVED_time_without_a_reservation_ends_the_memory),
         test(test_overtaken_reading_costs_no_reset),
+        test(test_reading_overtaken_within_a_millisecond_costs_no_reset),
         test(test_resumed_fence_keeps_its_abort),
         test(test_resumed_fence_notices_a_key_that_came_and_went),
         test(test_resumed_fence_notices_a_time_without_a_reservation),
