@@ -106,7 +106,7 @@ earlier_devices(const char *directory)
     TEXT_EACH(name, names) {
         TEXT *path = text_format("%s%s", directory, name);
         TEXT *text = plan_owns(path) ? text_read("%s", path) : NULL;
-        const char *at = text ? strstr(text, DEVICES) : NULL;
+        char *at = text ? strstr(text, DEVICES) : NULL;
         char *end = at ? strstr(at + strlen(DEVICES), "\n}") : NULL;
 
         if (end) {

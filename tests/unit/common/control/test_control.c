@@ -123,7 +123,7 @@ start(void **state)
 }
 
 static int
-stop(void **state)
+teardown(void **state)
 {
     char cmd[96];
 
@@ -824,7 +824,7 @@ test_control_stop_does_not_wait_for_clients(void **state)
     close(reading);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, start, stop)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, start, teardown)
 
 int
 main(void)

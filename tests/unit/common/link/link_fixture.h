@@ -76,7 +76,8 @@ destroy_in_time(struct fixture *f)
 static inline bool
 enter_own_network(void)
 {
-    return unshare(CLONE_NEWNET) == 0 &&
+    return system("command -v ip >/dev/null") == 0 &&
+           unshare(CLONE_NEWNET) == 0 &&
            system("ip link set lo up && command -v nft >/dev/null") == 0;
 }
 

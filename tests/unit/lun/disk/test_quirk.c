@@ -55,7 +55,7 @@ test_abort_of_comstar_is_answered_early(void **state)
 static void
 test_linux_target_is_known_by_its_identity(void **state)
 {
-    uint8_t inquiry[36] = "........SUSE    ";
+    uint8_t inquiry[37] = "........SUSE    ";
 
     (void)state;
     assert_true(quirk_partial_abort(inquiry, 36, "naa.60014055a5a0001", NULL));
@@ -67,7 +67,7 @@ test_linux_target_is_known_by_its_identity(void **state)
 static void
 test_reservations_of_tgt_guard_plain_writes(void **state)
 {
-    uint8_t inquiry[36] = "........IET     VIRTUAL-DISK    0001";
+    uint8_t inquiry[37] = "........IET     VIRTUAL-DISK    0001";
 
     (void)state;
     assert_true(quirk_plain_only(inquiry, 36));
