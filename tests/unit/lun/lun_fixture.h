@@ -5,6 +5,8 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
+#include <pthread.h>
 #include <linux/loop.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -48,12 +50,39 @@ fixture_setup(void **state)
     return mkdtemp(fixture_dir) ? 0 : -1;
 }
 
+/* Whether a thread of the product runs.  Unlike others, they have names. */
+static inline bool
+fixture_has_threads(void)
+{
+    char own[16] = "";
+    glob_t names = {0};
+    bool found = false;
+
+    pthread_getname_np(pthread_self(), own, sizeof own);
+    (void)glob("/proc/self/task/*/comm", 0, NULL, &names);
+    for (size_t i = 0; i < names.gl_pathc && !found; i++) {
+        FILE *f = fopen(names.gl_pathv[i], "re");
+        char name[16];
+
+        found = f && fscanf(f, "%15s", name) == 1 && strcmp(name, own) != 0 &&
+                strncmp(name, "iou-", 4) != 0;
+        if (f)
+            fclose(f);
+    }
+    globfree(&names);
+    return found;
+}
+
 static inline int
 fixture_teardown(void **state)
 {
     char command[192];
 
     (void)state;
+    /* An abandoned thread would change the fakes of the next test.  Those
+     * of a test that has failed may never exit. */
+    for (int ms = 0; ms < 2000 && fixture_has_threads(); ms++)
+        nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
     snprintf(command, sizeof command, "rm -rf --one-file-system '%s'",
              fixture_dir);
     return system(command);

@@ -72,6 +72,7 @@ static struct {
     int (*target)(unsigned nexus, unsigned long request, void *arg);
     unsigned registers, preempts, aborts, resets, waiting, reserve_ins;
     unsigned preempts_in_vain, preempts_too_late, resets_sent, silenced;
+    unsigned reset_nexus; /* of the last reset */
 } fake = {.lock = PTHREAD_MUTEX_INITIALIZER, .moved = PTHREAD_COND_INITIALIZER};
 
 static inline void
@@ -363,6 +364,7 @@ fake_answer_locked(unsigned nexus, unsigned long request, void *arg)
 {
     if (request == SG_SCSI_RESET && *(int *)arg != SG_SCSI_RESET_NOTHING) {
         fake.resets_sent++;
+        fake.reset_nexus = nexus;
         while (fake.hold_resets)
             pthread_cond_wait(&fake.moved, &fake.lock);
     }

@@ -74,6 +74,9 @@ test_router_planned_move_with_a_lost_write_fences_first(void **state)
     start();
     g = router_gate(router);
     eventually(where() == GATE_LOCAL);
+    /* The router may notice the write before the command.  It must then not
+     * get rid of it by registering again. */
+    LOCKED(t.register_result = -EIO);
     assert_int_equal(gate_enter(g, &rq, 0), 0);
     gate_leave(g, &rq, true);
     gate_finish(g, &rq);

@@ -497,7 +497,7 @@ test_ublk_held_is_dropped_with_the_device(void **state)
     ask(1, UBLK_WRITE, 0, KiB);
     eventually(LOCKED(&t.gate.lock, t.gate.held) == 1);
     assert_int_equal(ublk_serve(&none, threads), 0);
-    usleep(20000);
+    eventually(LOCKED(&t.gate.lock, t.gate.held) == 0);
     gate_open_local(&t.gate, 1);
     eventually(atomic_load(&connections) == 0);
     assert_int_equal(t.nios, 0);

@@ -34,6 +34,17 @@ tell(const char *command)
 }
 
 static inline void
+abandon_when_held(struct lun_queue *q, struct lun_io *io)
+{
+    struct lun_io *done;
+
+    lun_submit(q, io);
+    eventually(lun_reap(q, &done, 1, clock_ms() + 1) == 0 &&
+               tell("held\n") > 0);
+    lun_abandon(io);
+}
+
+static inline void
 start_hangfs(void)
 {
     char self[512], tool[1024], answer[32];

@@ -520,7 +520,7 @@ test_zeroes_stop_when_abandoned(void **state)
     io = request(q, LUN_ZERO, 0, MIB, 0);
     io->flags = LUN_NO_HOLE;
     tell("hold\n");
-    assert_false(lun_run(q, io, clock_ms() + 50));
+    abandon_when_held(q, io);
     /* fallocate is refused, and writing zeroes must not begin */
     tell("fail 95\n");
     eventually(status_of(l).orphans == 0);

@@ -121,8 +121,7 @@ letting_go_leaves_nothing_in_the_map(enum lun_op op)
     uint64_t begin_ms;
 
     tell("hold\n");
-    assert_false(lun_run(q, request(q, op, 8192, 4096, 0x11), clock_ms() + 50));
-    eventually(tell("held\n") > 0);
+    abandon_when_held(q, request(q, op, 8192, 4096, 0x11));
     lun_queue_destroy(q);
     begin_ms = clock_ms();
     assert_int_equal(lun_destroy(l, soon()), 0);

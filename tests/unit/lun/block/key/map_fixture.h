@@ -139,13 +139,13 @@ beside_another_host(void)
     return l;
 }
 
-/* dropped: the nexus whose session has been given up for it; 0: none. */
+/* loses_its_path: its session has been given up for it. */
 static inline void
-end_reset(unsigned dropped)
+end_reset(bool loses_its_path)
 {
     SCOPED_LOCK(&fake.lock);
     fake.hold_resets = false;
-    fake.dropped = dropped;
+    fake.dropped = loses_its_path ? fake.reset_nexus : 0;
     pthread_cond_broadcast(&fake.moved);
 }
 

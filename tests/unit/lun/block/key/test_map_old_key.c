@@ -73,7 +73,7 @@ test_proxy_waits_for_its_own_fence_over_several_tries(void **state)
     assert_true(key_is_temporary(LOCKED(&fake.lock, fake.keys[1])));
     assert_true(status_of(l).aborting);
     hostlock_close(&plugin);
-    end_reset(0);
+    end_reset(false);
     serves_with_new_key(l, old, 0, 1);
 }
 

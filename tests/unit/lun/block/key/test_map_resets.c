@@ -42,7 +42,7 @@ test_no_process_spends_another_path_on_a_reset(void **state)
     assert_int_equal(lun_register(other, soon()), 0);
     expect_no_second_reset(l);
     expect_no_second_reset(other);
-    end_reset(0);
+    end_reset(false);
     assert_int_equal(lun_fence(other, 2, soon()), 0);
     /* the first may be older than the PREEMPT, and proves nothing */
     assert_true(LOCKED(&fake.lock, fake.resets) >= 2);
@@ -57,7 +57,7 @@ test_reset_longer_than_a_fence_may_wait_is_sent_once(void **state)
 
     (void)state;
     expect_no_second_reset(l);
-    end_reset(0);
+    end_reset(false);
     assert_int_equal(lun_fence(l, 2, soon()), 0);
     assert_int_equal(LOCKED(&fake.lock, fake.resets_sent), 1);
     lun_destroy(l, soon());
@@ -69,7 +69,7 @@ with_path_lost_to_a_reset(void)
     struct lun *l = with_waiting_reset(true);
 
     moved_ms += RESET_SLOW_MS + 1;
-    end_reset(1);
+    end_reset(true);
     expect_no_second_reset(l);
     return l;
 }
@@ -80,7 +80,7 @@ test_next_reset_waits_for_the_path_that_the_last_one_cost(void **state)
     struct lun *l = with_path_lost_to_a_reset();
 
     (void)state;
-    end_reset(0);
+    end_reset(false);
     time_passes(500);
     assert_int_equal(lun_fence(l, 2, soon()), 0);
     lun_destroy(l, soon());
@@ -108,7 +108,7 @@ test_lost_path_of_another_array_is_not_waited_for(void **state)
 
     (void)state;
     moved_ms += RESET_SLOW_MS + 1;
-    end_reset(1);
+    end_reset(true);
     assert_int_equal(lun_fence(l, 2, soon()), 0);
     lun_destroy(l, soon());
 }

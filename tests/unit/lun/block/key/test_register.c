@@ -317,14 +317,25 @@ lock_is_free(unsigned host)
     return free_now;
 }
 
+/* A short deadline can pass before the REGISTER is sent. */
+static void
+give_up_a_register(struct lun *l)
+{
+    uint64_t until_ms = soon();
+
+    hold_registers(true);
+    do
+        assert_int_equal(lun_register(l, clock_ms() + 100), -ETIMEDOUT);
+    while (registers_sent() == 0 && clock_ms() < until_ms);
+}
+
 static void
 test_register_given_up_is_an_orphan(void **state)
 {
     struct lun *l = process(1);
 
     (void)state;
-    hold_registers(true);
-    assert_int_equal(lun_register(l, clock_ms() + 100), -ETIMEDOUT);
+    give_up_a_register(l);
     assert_int_equal(status_of(l).orphans, 1);
     /* no second one overtakes it, from here or from another process */
     assert_int_equal(lun_register(l, clock_ms() + 50), -ETIMEDOUT);
@@ -345,8 +356,7 @@ test_lock_is_dropped_when_a_register_comes_back(void **state)
     struct lun *l = process(1);
 
     (void)state;
-    hold_registers(true);
-    assert_int_equal(lun_register(l, clock_ms() + 100), -ETIMEDOUT);
+    give_up_a_register(l);
     assert_false(lock_is_free(1));
     hold_registers(false);
     eventually(lock_is_free(1));

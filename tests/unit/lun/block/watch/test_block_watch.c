@@ -888,15 +888,14 @@ test_map_that_grows_beyond_is_told_each_time_it_does(void **state)
     start();
     eventually(status_of(l).paths_good == LUN_PATH_MAX);
     for (unsigned times = 1; times <= 2; times++) {
-        put_paths(LUN_PATH_MAX + 2);
-        eventually(errors_of("/disk has 34 paths, at most 32") == times);
+        put_paths(LUN_PATH_MAX + 1);
+        eventually(errors_of("/disk has 33 paths, at most 32") == times);
         before = looks;
         eventually(looks >= before + 2);
         assert_int_equal(errors_of("unregistered"), times);
         assert_true(status_of(l).known);
         assert_int_equal(status_of(l).paths_known, LUN_PATH_MAX);
         fake_sysfs_remove("class/block/dm-3/slaves/path32");
-        fake_sysfs_remove("class/block/dm-3/slaves/path33");
         before = looks;
         eventually(looks >= before + 2);
     }
