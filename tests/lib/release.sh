@@ -6,7 +6,7 @@
 #   RELEASE_TREE=DIR   where it is built, or already was
 #   RELEASE_CFLAGS=    optimized as users build it
 
-RELEASE=${RELEASE:-e63a404c}
+RELEASE=${RELEASE:-8cf741fc}
 export RELEASE_TREE=${RELEASE_TREE:-$LAB_TOP/build/release-$RELEASE}
 
 # release_needed - before lab_enter: builds it once, or skips the test.

@@ -9,6 +9,7 @@
 # VIEWS="cache limits zeroes protection" chooses the parts.
 
 LAB_BACKEND=kernel LAB_LUN_SIZE=64M
+RELEASE=e63a404c # 0.4.0, the last release that does not compare the views
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../../lib/lab.sh"
 # shellcheck source=tests/lib/release.sh
@@ -66,7 +67,7 @@ cache() {
     is "so does a refused one" "$(vm "h.flush()" "h.flush()" | xargs)" "EIO ok"
 
     restart_plugin "$RELEASE_TREE/build"
-    check "the last release is redirected" eventually go_to_b
+    check "0.4.0 is redirected" eventually go_to_b
     check "its flush reaches the array too" is_durable 14 "$(put 14); h.flush()"
     array rule op=35 count=1 sense=5/20/00 >/dev/null
     is "a refusal is no error while no cache is reported" "$(vm "h.flush()")" ok
@@ -87,7 +88,7 @@ zero_works() {
 zeroes() {
     array rule name=same op=same sense=5/20/00 >/dev/null
     restart_proxy "$RELEASE_TREE/build"
-    check "a is redirected to the last release" eventually go_to_b
+    check "a is redirected to 0.4.0" eventually go_to_b
     check "a zero works although the array refuses WRITE SAME" zero_works
     restart_proxy
     rescan b
