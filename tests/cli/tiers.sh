@@ -44,5 +44,27 @@ check "the simulator is built before its stories" \
 check_fails "and a failed build counts" '^FAILED: .*simulator' \
     env MAKE_SIMULATOR=false tests/run "$dir/sim-story.sh"
 check_fails "a name that matches nothing is an error" 'no test matches' tests/run
+script hangs bash "pass begun; sleep 60"
+check "a test that the end of the run stops is skipped" \
+    grep -E '^[01] passed, 0 failed, 1 skipped' <(STOP_AT=$((EPOCHSECONDS + 2)) tests/run "$dir/hangs.sh")
+
+# spoiled NAME COMMANDS - a script with one good check and these fails under both runners.
+spoiled() {
+    script spoiled bash "pass good"$'\n'"$2"
+    check_fails "$1 fails its script" '^FAILED: .*spoiled' tests/run "$dir/spoiled.sh"
+    check_fails "also under make fault" '^spoiled .* FAILED' tests/run-faults "$dir/spoiled.sh"
+}
+spoiled "a mistyped check" 'at_mots stall 9 1'
+spoiled "a mistyped command whose message is discarded" '! frobnicate 2>/dev/null'
+spoiled "a mistyped command before a skip" 'frobnicate 2>/dev/null; skip_all why'
+spoiled "a failed check inside another check" 'check outer is inner 1 2'
+# shellcheck disable=SC2016 # for the script
+{
+    spoiled "a check with a syntax error in its argument" 'at_most stall $((9 - )) 1'
+    spoiled "a mistyped variable in a subshell" 'set -u; is empty "$(echo "$nothing")" ""'
+}
+spoiled "an exit before the plan" 'exit 0'
+script empty bash :
+check_fails "a script without a check fails" '^FAILED: .*empty' tests/run "$dir/empty.sh"
 
 tap_end

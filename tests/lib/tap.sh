@@ -7,6 +7,17 @@
 
 TAP_DONE=0
 TAP_FAILED=0
+# A subshell cannot count a failure, and its output may be discarded.  So it leaves a
+# line in this file, and tap_end fails the script.
+TAP_LOST=${TMPDIR:-/tmp}/tap-lost.$SRANDOM
+
+# Bash calls this in a subshell.  To find out whether a program exists, use command -v.
+command_not_found_handle() {
+    local message="${BASH_SOURCE[1]-$0}: line ${BASH_LINENO[0]}: $1: command not found"
+    echo "$message" >&2
+    echo "$message" >>"$TAP_LOST"
+    return 127
+}
 
 # pass NAME, fail NAME [WHY] - the result of one check.
 pass() {
@@ -19,6 +30,7 @@ fail() {
     TAP_FAILED=$((TAP_FAILED + 1))
     echo "not ok $TAP_DONE - $1"
     if [[ -n ${2-} ]]; then diag "$2"; fi
+    ((BASH_SUBSHELL == 0)) || echo "failed in a subshell: $1" >>"$TAP_LOST"
 }
 
 # diag TEXT - for people; each line becomes a comment.
@@ -79,8 +91,12 @@ eventually() {
     within "$PATIENCE_MS" "$@"
 }
 
-# skip_all REASON - end the script: it cannot run here.
+# skip_all REASON - end the script: it cannot run here.  That hides no earlier failure.
 skip_all() {
+    if [[ -e $TAP_LOST ]] || ((TAP_FAILED > 0)); then
+        tap_end
+        exit 1
+    fi
     echo "$1"
     exit 77
 }
@@ -102,6 +118,11 @@ set_up() {
 
 # tap_end - print the plan; the script's last command.
 tap_end() {
+    if [[ -e $TAP_LOST ]]; then
+        fail "every command has run, and every result was counted" "$(sort -u "$TAP_LOST")"
+        rm -f "$TAP_LOST"
+    fi
+    ((TAP_DONE > 0)) || fail "the script has run a check"
     echo "1..$TAP_DONE"
     ((TAP_FAILED == 0))
 }
