@@ -40,7 +40,8 @@ named     = $(if $(T),$(sort $(foreach w,$(T),$(call matching,$(w),$(1)))),$(1))
 # pkg-config for those packages, so a second make runs the goals afterwards.  A
 # test whose package cannot be installed is skipped.  Each goal builds in
 # parallel, but the goals run one after the other.
-IN_LAB     := check-faults ghosts harm harm-mutants soak tour asan tsan check-valgrind
+IN_LAB     := check-faults ghosts harm harm-mutants soak tour asan tsan check-valgrind \
+              check-delays
 INSTALLING := $(IN_LAB) check check-deploy check-all model model-large demo play fault lab \
               bench lint fuzz
 ifneq ($(and $(filter 0,$(MAKELEVEL)),$(filter $(INSTALLING),$(GOALS))),)
@@ -107,10 +108,10 @@ MINIMUM      := 'libcurl >= 7.66' 'libmicrohttpd >= 0.9.71' 'libnbd >= 1.12' \
                 'liburing >= 2.3' 'nbdkit >= 1.30' 'openssl >= 3.0' \
                 'jansson >= 2.11' 'gnutls >= 3.6'
 
-WITHOUT_DEPS := clean help scenarios format shellcheck deps deb rpm dist
+WITHOUT_DEPS := clean help scenarios format shellcheck deps deb rpm dist release-check
 # What builds unit tests needs their library too; a host that runs detour should
 # not have to install it, since servers come with the other tests' packages.
-UNIT_TESTED  := $(filter tests check check-all asan tsan check-valgrind,$(GOALS))
+UNIT_TESTED  := $(filter tests check check-all asan tsan check-valgrind check-delays,$(GOALS))
 ifneq ($(filter-out $(WITHOUT_DEPS),$(GOALS)),)
 ifneq ($(shell pkg-config --exists $(DEPS_all) \
 	 $(if $(UNIT_TESTED),$(DEPS_tests)) 2>&1 || echo no),)
@@ -274,6 +275,8 @@ help:
 	@echo 'make ghosts     old writes that come out late, 50 rounds of each case'
 	@echo 'make asan tsan  check and check-faults under the sanitizers'
 	@echo 'make check-valgrind   unit tests under valgrind'
+	@echo 'make check-delays  unit tests with random delays at their locks (RUNS=N)'
+	@echo 'make release-check  all that a release needs (LIST=1: only list it)'
 	@echo 'make bench      speed beside other servers (B=WORD: those whose name'
 	@echo '                holds WORD), into build/bench; under 30 minutes'
 	@echo 'make install    DESTDIR= PREFIX=/usr/local; make uninstall: the same'

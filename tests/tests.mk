@@ -8,7 +8,7 @@ unit      = $(BUILD)/tests/unit/$(basename $(notdir $(1)))
 UNIT      := $(foreach c,$(UNIT_SRC),$(call unit,$(c)))
 LOADED    := tests/tools/liar.c tests/tools/holdwrites.c tests/tools/fastclock.c \
              tests/tools/slowclock.c tests/tools/steppedclock.c tests/tools/latethreads.c \
-             tests/tools/deadlock.c tests/tools/slowdisk.c
+             tests/tools/deadlock.c tests/tools/slowdisk.c tests/tools/lockdelays.c
 TOOLS     := $(patsubst %.c,$(BUILD)/%,$(filter-out $(LOADED),\
              $(wildcard tests/tools/*.c))) $(patsubst %.c,$(BUILD)/%.so,$(LOADED))
 TOOLS     += $(BUILD)/tests/vhost/nbdkit-vhost-plugin.so
@@ -32,6 +32,8 @@ comma := ,
 
 # Optimising the tests themselves would triple their time to compile.
 $(call obj,$(UNIT_SRC)): COMPILE += -O0 -U_FORTIFY_SOURCE
+# cmocka 2 deprecates assert_in_range, whose successors cmocka 1 lacks.
+$(call obj,$(UNIT_SRC)): COMPILE += -DCMOCKA_DISABLE_DEPRECATION_WARNINGS
 $(foreach c,$(UNIT_SRC),$(eval $(call unit,$(c)): $(call obj,$(c))))
 $(UNIT): $(LIBS) $(TOOL_LIBS)
 	$(call step,LD) $(LINK) $(call wraps,$(filter %/$(@F).c,$(UNIT_SRC))) \
@@ -64,7 +66,8 @@ $(BUILD)/tests/tools/%.so: $(BUILD)/tests/tools/%.o
 # Into programs that are not ours, or before a sanitizer of theirs: without one.
 $(BUILD)/tests/tools/holdwrites.so $(BUILD)/tests/tools/slowclock.so $(BUILD)/tests/tools/slowdisk.so \
 $(BUILD)/tests/tools/latethreads.so $(BUILD)/tests/tools/fastclock.so \
-$(BUILD)/tests/tools/steppedclock.so $(BUILD)/tests/tools/deadlock.so: \
+$(BUILD)/tests/tools/steppedclock.so $(BUILD)/tests/tools/deadlock.so \
+$(BUILD)/tests/tools/lockdelays.so: \
 	  $(BUILD)/tests/tools/%.so: tests/tools/%.c
 	@mkdir -p $(@D)
 	$(call step,CC) $(CC) -D_GNU_SOURCE -std=gnu11 -O2 -g $(WARNINGS) -fPIC -pthread -shared \
@@ -122,6 +125,7 @@ CHECKED  := $(call named,$(if $(T),$(SCRIPTS) $(UNIT),$(QUICK)))
 TESTS_check        = $(CHECKED)
 TESTS_check-faults = $(call named,$(call tier,faults))
 TESTS_check-deploy = $(call named,$(call tier,deploy))
+TESTS_check-delays = $(call named,$(UNIT))
 TESTS_check-all    = $(call named,$(QUICK) $(call tier,faults deploy model))
 TESTS_fault        = $(call named,$(filter tests/fault/%,$(SCRIPTS)))
 TESTS_ghosts       = $(call named,$(GHOSTS))
@@ -227,6 +231,19 @@ tsan:
 check-valgrind: tests
 	@BUILD=$(abspath $(BUILD)) VALGRIND=1 \
 	  prove --exec tests/run-one --timer $(PROVE_FLAGS) $(UNIT)
+
+# The unit tests that can start a thread, RUNS= times, with random delays at their locks.
+.PHONY: check-delays
+check-delays: $(TESTS_check-delays) $(TOOLS) all
+	@threaded=$$(grep -l pthread_create $(TESTS_$@)); status=0; \
+	for run in $$(seq $(or $(RUNS),1)); do \
+	  DELAYS=1 JOBS=$${JOBS:-$$((4 * $$(nproc)))} $(RUN) $$threaded || status=1; \
+	done; exit $$status
+
+# tests/release/steps has the list, and tests/release/check the variables.
+.PHONY: release-check
+release-check:
+	@BUILD=$(BUILD) tests/release/check
 
 .PHONY: format lint shellcheck
 # What came after the first release; clang-tidy wants to see what the compiler does.

@@ -1,0 +1,93 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# tier: quick; needs: git
+# make release-check omits no script, repeats no pass, and forgets no failure.
+set -u
+
+cd "$(dirname "$0")/../.." || exit 1
+. tests/lib/tap.sh
+top=$PWD
+dir=$(mktemp -d "${TMPDIR:-/tmp}/release-check.XXXXXX") || exit 1
+trap 'rm -rf "$dir"' EXIT
+export BUILD=build GIT_{AUTHOR,COMMITTER}_NAME=test GIT_{AUTHOR,COMMITTER}_EMAIL=test@example.org
+
+commit() { git add . && git commit -q --allow-empty -m change; }
+change() { mkdir -p "${1%/*}" && echo "${2-$SRANDOM}" >>"$1" && commit; }
+
+# new_tree NAME - a repository with the runners, whose first commit is the last release.
+new_tree() {
+    mkdir -p "$dir/$1" && cd "$dir/$1" && git init -q && echo build >.gitignore &&
+        (cd "$top" && cp -a --parents .ci/check tests/{release,run,run-one} tests/lib/*.{sh,awk} "$dir/$1") &&
+        commit && export BASE=HEAD
+}
+
+# ---- the real table ------------------------------------------------------------
+
+new_tree real || bail_out "cannot make a repository"
+scripts=$(cd "$top" && grep -rlE --include='*.sh' '^# tier: (faults|deploy|model|long)' tests | sort)
+(cd "$top" && xargs cp --parents -t "$dir/real") <<<"$scripts" && commit
+is "each new script outside make check is due in a step" \
+    "$(BASE=HEAD~ LIST=1 V=1 tests/release/check | sed -n 's/^    //p' | sort -u)" "$scripts"
+is "each subject exists" "$(
+    cd "$top" && awk -F '|' '!/^#/ && $4 !~ /always/ { print $4 }' tests/release/steps |
+        xargs -n 1 | while read -r path; do [[ $(find . -path "./$path" -print -quit) ]] || echo "$path"; done
+)" ""
+
+# ---- a small table -------------------------------------------------------------
+
+new_tree small || bail_out "cannot make a repository"
+cat >tests/release/steps <<'END'
+seeds | 10 | first  | always | make seeds
+labs  | 40 | 1      | always | scripts \.sh.long !/third
+soak  | 90 | beside | lun/io | make soak
+END
+# Each test notes that it has run, and then runs the commands in a file of its name.
+act="echo \$name >>$dir/ran; [ ! -e $dir/\$name ] || . $dir/\$name"
+# shellcheck disable=SC2016 # for make
+printf 'check:\n\t@tests/run $(T)\nseeds soak:\n\t@name=$@; %s\n' "${act//\$/\$\$}" >Makefile
+mkdir tests/fault
+for name in first second third; do
+    printf '# tier: long\n. tests/lib/tap.sh; name=%s; %s\npass ran; tap_end\n' \
+        "$name" "$act" >"tests/fault/$name.sh"
+done
+change lun/io/a.c '#include "a.h"'
+BASE=$(git rev-parse HEAD)
+
+# release_check - prints its exit status, and the tests that it has started.
+release_check() {
+    : >"$dir/ran"
+    setsid --wait tests/release/check >"$dir/out" 2>&1
+    echo $? "$(sort "$dir/ran" | xargs)"
+}
+
+is "a list runs nothing" "$(LIST=1 release_check)" "0 "
+check "it has the expected time" grep -x 'Expected time: 0 h 50 min' "$dir/out"
+echo false >"$dir/seeds"
+is "nothing follows a failed first step" "$(release_check)" "1 seeds"
+rm "$dir/seeds"
+# shellcheck disable=SC2016 # for that script
+echo 'kill -TERM -- "-$(ps -o sid= $$ | xargs)"; sleep 10' >"$dir/second"
+is "a run is interrupted" "$(release_check)" "143 first second seeds"
+echo 'fail data' >"$dir/second"
+is "the next one continues there, and reports a failure" "$(release_check)" "1 second"
+rm "$dir/second"
+is "the next one repeats only that script" "$(release_check)" "0 second"
+check "and still names its failure" grep -E '^failed in the step labs .*/second.sh' "$dir/out"
+
+change lun/page.md
+git mv lun/io/a.c lun/io/b.c && commit
+is "nothing is due after a move or a change of the manual" "$(release_check)" "0 "
+change tests/fault/first.sh :
+is "a script that has changed is due" "$(release_check)" "0 first"
+before=$(git rev-parse HEAD~3)
+change lun/io/b.c
+is "after a late fix, only the first steps and its subject are due" \
+    "$(SINCE=$before release_check)" "0 seeds soak"
+is "otherwise a change of the product voids all passes" "$(release_check)" "0 first second"
+
+echo : >>lun/io/b.c
+check_fails "uncommitted changes are refused" 'commit your changes' tests/release/check
+check_fails "so is an unknown step" 'no step laps' env T=laps tests/release/check
+check_fails "and an unknown commit" 'BASE=nothing is not' env BASE=nothing tests/release/check
+
+tap_end
