@@ -441,8 +441,9 @@ test_link_tls_stalled_handshake_ends_at_deadline(void **state)
 
     f->opt.open_timeout_ms = 2000;
     fd = accept_up_to_handshake(f);
-    eventually(status_of(f->link).silent);
+    eventually(status_of(f->link).error[0] != '\0');
     assert_string_equal(status_of(f->link).error, "not negotiated in 2000 ms");
+    assert_true(status_of(f->link).silent);
     close(fd);
 }
 

@@ -122,6 +122,13 @@ host_up(struct host *h, unsigned number, int first)
     host_up_with(h, number, first, TIMEOUT_MS);
 }
 
+/* For much I/O on paths that never fail: a pause of the machine costs no path. */
+static inline void
+host_up_patiently(struct host *h, unsigned number, int first)
+{
+    host_up_with(h, number, first, PATIENT_MS);
+}
+
 /* Keys of the hosts that were closed in good order.  One of them may still hold
  * the reservation. */
 #define CLOSED_MAX 4096

@@ -8,7 +8,7 @@ test_io_matches_a_model(void **state)
     struct host h;
 
     (void)state;
-    host_up(&h, 1, 2);
+    host_up_patiently(&h, 1, 2);
     run_model(&h, 400, 1, NULL);
     assert_int_equal(write_byte(&h, 0, 7), 0);
     assert_int_equal(array_byte(1, 0), 7);

@@ -96,7 +96,7 @@ test_large_request_goes_in_parts(void **state)
     struct host h;
 
     (void)state;
-    host_up(&h, 1, 2);
+    host_up_patiently(&h, 1, 2);
     assert_int_equal(status_of(&h).max_io, count);
     io = make_io(&h, LUN_WRITE, BLOCK, count);
     for (uint64_t i = 0; i < count; i += BLOCK)
@@ -144,7 +144,7 @@ test_io_matches_a_model(void **state)
     struct host h;
 
     (void)state;
-    host_up(&h, 1, 2);
+    host_up_patiently(&h, 1, 2);
     run_model(&h, 3000, 1, NULL);
     assert_int_equal(status_of(&h).inflight, 0);
     assert_int_equal(host_down(&h), 0);
@@ -157,7 +157,7 @@ test_long_zero_and_unaligned_requests(void **state)
     struct lun_io *io;
 
     (void)state;
-    host_up(&h, 1, 2);
+    host_up_patiently(&h, 1, 2);
     assert_int_equal(write_byte(&h, 3u << 20, 0x55), 0);
     io = make_io(&h, LUN_ZERO, 0, 8u << 20); /* more than one WRITE's worth */
     io->flags = LUN_FUA | LUN_NO_HOLE;
@@ -418,7 +418,7 @@ test_busy_target_is_asked_again(void **state)
     struct host h;
 
     (void)state;
-    host_up(&h, 1, 2);
+    host_up_patiently(&h, 1, 2);
     await_keys(1, 2);
     bad_action = SENSE_LATER; /* busy, task set full, task aborted */
     run_model(&h, 2000, 6, many_bad_answers);

@@ -329,11 +329,11 @@ test_login_goes_where_the_target_has_moved(void **state)
     assert_int_equal(write_byte(&h, 0, 1), 0);
     assert_int_equal(host_down(&h), 0);
     array_do("forget all");
-    array_do("rule op=login port=1 response=0102 address=127.0.0.2,1");
+    array_do("rule name=loop op=login port=1 response=0102 address=127.0.0.2,1");
     host_open_one(&h);
     await_error(&h, "too many login redirects, the last to 127.0.0.2:3260");
-    array_do("forget all");
     array_do("rule op=login port=1 response=0101 address=array.example:3260");
+    array_do("forget loop"); /* only now, or a login could succeed in between */
     await_error(&h,
                 "moved to 'array.example:3260', which is not an IP address");
     array_do("forget all");

@@ -435,7 +435,7 @@ test_fence_against_reconnect(void **state)
 
     (void)state;
     host_up(&r.h, 1, 2);
-    host_up(&b, 2, 4);
+    host_up_patiently(&b, 2, 4);
     for (int round = 0; round < 40; round++) {
         pthread_t writer;
         unsigned before = r.written;
