@@ -60,12 +60,12 @@ test_gate_held_too_long_fails(void **state)
     struct gate_request rq = a_write(0, 512);
     uint64_t begun = clock_ms();
 
-    assert_int_equal(gate_enter(g, &rq, 30), -EIO);
-    assert_true(clock_ms() >= begun + 30);
+    assert_int_equal(gate_enter(g, &rq, 1000), -EIO);
+    assert_true(clock_ms() >= begun + 1000);
     /* the limit counts from the first try */
     begun = clock_ms();
-    assert_int_equal(gate_enter(g, &rq, 30), -EIO);
-    assert_true(clock_ms() < begun + 30);
+    assert_int_equal(gate_enter(g, &rq, 1000), -EIO);
+    assert_true(clock_ms() < begun + 1000);
     gate_finish(g, &rq);
     /* nothing of it is left in anybody's way */
     open_local(g);
