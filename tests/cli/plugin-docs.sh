@@ -93,7 +93,7 @@ missing() {
                 print name[i]
         }
     }' {common,ctl,lun,plugin,proxy}/{,*/}*.[ch] {device,health/*}/*.[ch] \
-        {lun,plugin}/*/*/*.[ch] "$1"
+        {ctl,lun,plugin}/*/*/*.[ch] "$1"
 }
 
 echo "\`plugin/route/decide/route.c\`, \`plugin/no.c\`: \`route_step()\`, \`no()\`" >"$dir/no.md"
