@@ -122,7 +122,7 @@ host_up(struct host *h, unsigned number, int first)
     host_up_with(h, number, first, TIMEOUT_MS);
 }
 
-/* For much I/O on paths that never fail: a pause of the machine costs no path. */
+/* For much I/O on paths that never hang: a pause of the machine costs no path. */
 static inline void
 host_up_patiently(struct host *h, unsigned number, int first)
 {

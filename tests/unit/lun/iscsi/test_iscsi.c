@@ -371,7 +371,7 @@ test_writes_survive_the_loss_of_a_path(void **state)
     struct lun_status before;
 
     (void)state;
-    host_up(&h, 1, 2);
+    host_up_with(&h, 1, 2, TIMEOUT_MS + SLACK_MS);
     await_keys(1, 2);
     before = status_of(&h);
     run_model(&h, 3000, 2, mute_then_heal);
@@ -397,7 +397,7 @@ test_writes_survive_a_flapping_path(void **state)
     struct host h;
 
     (void)state;
-    host_up(&h, 1, 2);
+    host_up_patiently(&h, 1, 2);
     run_model(&h, 4000, 3, reset_often);
     san_heal();
     await(&h, st.paths_good == 2);

@@ -161,7 +161,7 @@ __wrap_lun_reap(struct lun_queue *q, struct lun_io **ios, size_t max,
     (void)q;
     while (!over) {
         if (deadline_ms != 0)
-            lockstep_rest();
+            lockstep_rest(deadline_ms);
         pthread_mutex_lock(&dev.lock);
         while (n < max && dev.ndone > 0) {
             ios[n++] = dev.done[--dev.ndone];
@@ -193,9 +193,9 @@ __wrap_lun_check_registration(struct lun *l, uint64_t deadline_ms)
     dev.checks_done += hang == 0;
     pthread_mutex_unlock(&dev.lock);
     while (hang == 0 && clock_ms() < done_ms)
-        lockstep_rest();
+        lockstep_rest(done_ms);
     while (hang < 0 && clock_ms() < deadline_ms)
-        lockstep_rest();
+        lockstep_rest(deadline_ms);
     return hang < 0 ? -ETIMEDOUT : 0;
 }
 

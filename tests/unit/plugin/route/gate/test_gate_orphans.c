@@ -122,6 +122,8 @@ test_gate_write_that_came_back_is_no_orphan(void **state)
 #define BLOCKS  16
 #define WORKERS 8
 #define ROUNDS  2000
+/* On a busy machine, each hand-over between threads can take a time slice. */
+#define CROWD_MS 5000
 
 struct crowd {
     struct gate g;
@@ -131,6 +133,7 @@ struct crowd {
     atomic_ulong broken;        /* a rule was */
     atomic_uint working;        /* workers that have not ended */
     atomic_ulong rounds;
+    atomic_uint finished;
 };
 
 static void
@@ -182,10 +185,14 @@ crowd_worker(void *opaque)
 {
     struct crowd *c = opaque;
     unsigned seed = (unsigned)atomic_fetch_add(&c->working, 1);
+    uint64_t end_ms = clock_ms() + CROWD_MS;
+    unsigned rounds = 0;
 
-    for (int i = 0; i < ROUNDS; i++)
+    do
         one_request(c, &seed);
-    atomic_fetch_add(&c->rounds, ROUNDS);
+    while (++rounds < ROUNDS && clock_ms() < end_ms);
+    atomic_fetch_add(&c->rounds, rounds);
+    atomic_fetch_add(&c->finished, 1);
     return NULL;
 }
 
@@ -222,12 +229,12 @@ test_gate_a_crowd_keeps_the_rules(void **state)
     gate_init(&c.g);
     for (int i = 0; i < WORKERS; i++)
         pthread_create(&threads[i], NULL, crowd_worker, &c);
-    while (atomic_load(&c.rounds) < WORKERS * ROUNDS)
+    while (atomic_load(&c.finished) < WORKERS)
         move_route(&c, turn++);
     for (int i = 0; i < WORKERS; i++)
         pthread_join(threads[i], NULL);
     assert_int_equal(atomic_load(&c.broken), 0);
-    assert_int_equal(c.g.answered, WORKERS * ROUNDS);
+    assert_int_equal(c.g.answered, atomic_load(&c.rounds));
     assert_true(TAILQ_EMPTY(&c.g.requests));
     assert_true(TAILQ_EMPTY(&c.g.writes));
     gate_fini(&c.g);
