@@ -518,8 +518,11 @@ test_ublk_zeroes_end_with_the_device(void **state)
     ask(1, UBLK_ZERO, 0, 200 * KiB);
     eventually(t.call);
     assert_int_equal(t.call->command.op, LUN_WRITE);
+    /* When this write is dropped, the thread knows that the device is gone. */
+    ask(3, UBLK_WRITE, 0, KiB);
+    eventually(LOCKED(&t.gate.lock, t.gate.held) == 1);
     assert_int_equal(ublk_serve(&none, threads), 0);
-    usleep(20000);
+    eventually(LOCKED(&t.gate.lock, t.gate.held) == 0);
     t.peer_is_slow = false;
     t.call->done(t.call, 0, true);
     eventually(atomic_load(&connections) == 0);
