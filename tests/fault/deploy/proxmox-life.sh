@@ -55,12 +55,13 @@ is_ready() { route_is "$1" local && peers_serve "$1"; }
 all_ready() { for h in "$@"; do eventually is_ready "$h" || lab_failed "$h is not ready for a failover"; done; }
 
 # change_to old|new APT-COMMAND - then the restarts of docs/upgrade.md, one node at a time.
+# An upgrade adds no package, and a rollback removes those that the release lacks.
 change_to() {
     local restarts version node
     restarts=$(upgrade_commands "")
     check "$2" on_all "$2"
     is "all packages are $1" "$(on_all "dpkg-query --show '*detour*'" | cut -f 2 | uniq -c | xargs)" \
-        "$((3 * $(find "$LAB_DIR/$1" -name '*.deb' | wc -l))) $(dpkg-deb --field "$LAB_DIR/$1"/detour-tools_*.deb Version)"
+        "$((3 * $(find "$LAB_DIR/old" -name '*.deb' | wc -l))) $(dpkg-deb --field "$LAB_DIR/$1"/detour-tools_*.deb Version)"
     version=$(on h1 "detourctl --version" | cut -d ' ' -f 2)
     for node in "${CLUSTER[@]}"; do
         step "$node" "${restarts#*;}"
