@@ -51,6 +51,8 @@ is "nothing ends the plugin of a VM" \
 is "each package checks before its removal" "$(for p in nbdkit-detour-plugin detour-{proxy,health,tools}; do
     query "$p" --queryformat '%{PREUN}' | head -n 1 | grep -c check-removal
 done | xargs)" "1 1 1 1"
+is "a running site test keeps its package" \
+    "$(query detour-site-test --queryformat '%{PREUN}' | grep -c -- '-d /run/detour-site-test')" 1
 
 mkdir "$dir/root"
 check "rpm installs them" rpm --root "$dir/root" --install --nodeps --noscripts \
