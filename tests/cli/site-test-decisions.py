@@ -6,8 +6,9 @@ import unittest
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from unittest import mock
 
-from site_test import agent, instance, spare, steps
+from site_test import agent, changes, instance, spare, steps
 from site_test.spare import MIB
 from site_test.system import Problem, run
 
@@ -70,6 +71,7 @@ class Decisions(unittest.TestCase):
             + "".join(f"[host h{n}]\nnumber = {n}\naddress = 127.0.0.{n}, ::{n}\n" for n in (1, 2, 3))
             + '[self]\nhost = h1\nca = "/a # b/ca"\ncert = /cert\nkey = /key\n'
             + "[lun data]\ndevice = /dev/mapper/data\nio_timeout = 3s\nqueue_limit = 1m\nreadonly = yes\n"
+            + "failback_after = 15m\nfailback_max = 30m\n"
         )
         installed = instance.parse_config(run("detourctl", "--config", DIR / "installed", "config"))
         lun = instance.lun_settings(installed) | {"device": "/dev/mapper/spare"}
@@ -82,9 +84,14 @@ class Decisions(unittest.TestCase):
             self.assertNotEqual(second[section][key], installed[section][key])
         (keys,) = instance.sections(second, "lun").values()
         self.assertEqual([keys[k] for k in ("io_timeout", "queue_limit", "readonly", "reconnect")], ["3s", "0s", "no", "no"])
+        self.assertEqual(keys["failback_after"], "10s")
         self.assertTrue(instance.is_own_key("de707a0003000001", installed, ["h1", "h3"]))
         self.assertFalse(instance.is_own_key("de707a0002000001", installed, ["h1", "h3"]))
         self.assertFalse(instance.is_own_key("de70fa0003000001", installed, ["h1", "h3"]))
+
+    def test_paths_are_restored_without_a_writable_directory(self) -> None:
+        with mock.patch("tempfile.tempdir", str(DIR / "missing")):
+            self.assertRaisesRegex(Problem, "status 3: said", changes.Changes(restore="echo said; exit 3").restore_paths)
 
     def test_a_host_without_a_ready_peer_or_with_a_session_is_exposed(self) -> None:
         self.assertIn("no peer", agent.exposure([{"lun": "data", "peers": [{"state": "not ready"}]}]))

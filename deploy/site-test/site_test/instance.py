@@ -26,11 +26,10 @@ SOCKETS = RUN / "run"
 STATE = RUN / "state"
 URI = f"nbd+unix:///?socket={SOCKETS}/lun.fast"
 
-# What the test takes over from one of the host's own LUNs.
+# What the test takes over from one of the host's own LUNs.  A late failback would outlast steps.RECOVERY_S.
 INHERITED = (
     "fence path_fence connections standby_peers requests_per_connection probe_interval probe_timeout io_timeout "
-    "link_timeout open_timeout standby_interval failback_after failback_jitter redirect_when_slow slow_factor "
-    "slow_least slow_window"
+    "link_timeout open_timeout standby_interval redirect_when_slow slow_factor slow_least slow_window"
 ).split()
 
 Config = dict[str, dict[str, str]]  # by section, such as "host h1", and key

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """The test's own files, and running other programs."""
+import os
 import subprocess
-import tempfile
 from pathlib import Path
 from typing import Any
 
@@ -20,7 +20,8 @@ def attempt(*argv: object, timeout_s: float = 120) -> tuple[int, str]:
     """Returns the exit status and all output.  A program that is missing or late has status 255."""
     words = [str(word) for word in argv]
     # Not a pipe, which a background process of the user's command could keep open.
-    with tempfile.TemporaryFile() as output:
+    # Not on a disk, because the paths must also be restored when that is full or read-only.
+    with open(os.memfd_create("output"), "w+b") as output:
         try:
             status = subprocess.run(
                 words, stdin=subprocess.DEVNULL, stdout=output, stderr=output, timeout=timeout_s
