@@ -85,6 +85,12 @@ is "after a late fix, only the first steps and its subject are due" \
     "$(SINCE=$before release_check)" "0 seeds soak"
 is "otherwise a change of the product voids all passes" "$(release_check)" "0 first second"
 
+change lun/io/b.c
+echo "env >$dir/environment" >"$dir/seeds"
+is "only the named step runs" "$(SINCE=HEAD T=seeds V=1 release_check)" "0 seeds"
+is "it inherits no variable that means something else to tests" \
+    "$(grep -E '^(BASE|RELEASE_TREE|SINCE|T|V)=' "$dir/environment")" ""
+
 echo : >>lun/io/b.c
 check_fails "uncommitted changes are refused" 'commit your changes' tests/release/check
 check_fails "so is an unknown step" 'no step laps' env T=laps tests/release/check
