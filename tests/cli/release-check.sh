@@ -10,6 +10,7 @@ top=$PWD
 dir=$(mktemp -d "${TMPDIR:-/tmp}/release-check.XXXXXX") || exit 1
 trap 'rm -rf "$dir"' EXIT
 export BUILD=build GIT_{AUTHOR,COMMITTER}_NAME=test GIT_{AUTHOR,COMMITTER}_EMAIL=test@example.org
+export GIT_COMMITTER_DATE='2026-01-01 00:00 +0000' # one for all, as after a rebase
 
 commit() { git add . && git commit -q --allow-empty -m change; }
 change() { mkdir -p "${1%/*}" && echo "${2-$SRANDOM}" >>"$1" && commit; }
@@ -17,6 +18,7 @@ change() { mkdir -p "${1%/*}" && echo "${2-$SRANDOM}" >>"$1" && commit; }
 # new_tree NAME - a repository with the runners, whose first commit is the last release.
 new_tree() {
     mkdir -p "$dir/$1" && cd "$dir/$1" && git init -q && echo build >.gitignore &&
+        git config color.ui always && git config grep.lineNumber true &&
         (cd "$top" && cp -a --parents .ci/check tests/{release,run,run-one} tests/lib/*.{sh,awk} "$dir/$1") &&
         commit && export BASE=HEAD
 }
