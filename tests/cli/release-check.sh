@@ -46,7 +46,7 @@ END
 # Each test notes that it has run, and then runs the commands in a file of its name.
 act="echo \$name >>$dir/ran; [ ! -e $dir/\$name ] || . $dir/\$name"
 # shellcheck disable=SC2016 # for make
-printf 'check:\n\t@tests/run $(T)\nseeds soak:\n\t@name=$@; %s\n' "${act//\$/\$\$}" >Makefile
+printf 'tests rules:\ncheck:\n\t@tests/run $(T)\nseeds soak:\n\t@name=$@; %s\n' "${act//\$/\$\$}" >Makefile
 mkdir tests/fault
 for name in first second third; do
     printf '# tier: long\n. tests/lib/tap.sh; name=%s; %s\npass ran; tap_end\n' \
@@ -88,10 +88,12 @@ is "after a late fix, only the first steps and its subject are due" \
 is "otherwise a change of the product voids all passes" "$(release_check)" "0 first second"
 
 change lun/io/b.c
-echo "env >$dir/environment" >"$dir/seeds"
+printf '# tier: quick; needs: no-such-program\n' >"$dir/lacking.sh"
+echo "env >$dir/environment; tests/run $dir/lacking.sh" >"$dir/seeds"
 is "only the named step runs" "$(SINCE=HEAD T=seeds V=1 release_check)" "0 seeds"
 is "it inherits no variable that means something else to tests" \
     "$(grep -E '^(BASE|RELEASE_TREE|SINCE|T|V)=' "$dir/environment")" ""
+check "a test that its make has skipped is named" grep -E '^skipped.*/lacking.sh' "$dir/out"
 
 echo : >>lun/io/b.c
 check_fails "uncommitted changes are refused" 'commit your changes' tests/release/check
