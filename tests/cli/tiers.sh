@@ -47,6 +47,9 @@ check_fails "a name that matches nothing is an error" 'no test matches' tests/ru
 script hangs bash "pass begun; sleep 60"
 check "a test that the end of the run stops is skipped" \
     grep -E '^[01] passed, 0 failed, 1 skipped' <(STOP_AT=$((EPOCHSECONDS + 2)) tests/run "$dir/hangs.sh")
+script tidies bash "pass begun; trap 'sleep 60' EXIT"
+check "one that it stops after the plan does not fail" \
+    env STOP_AT=$((EPOCHSECONDS + 2)) tests/run "$dir/tidies.sh"
 
 # spoiled NAME COMMANDS - a script with one good check and these fails under both runners.
 spoiled() {
