@@ -136,6 +136,7 @@ run_scenario() {
 # guest N SCENARIO... - a guest from its start to its end.
 guest() {
     local dir=$LAB_DIR/guest$1 n=$1 scenario="its boot" begin
+    local TAP_SHELL=$BASH_SUBSHELL # guest_repeat counts
     shift
     trap boot_end EXIT
     trap 'diag "ended in $scenario"; console 25; exit 143' TERM

@@ -10,6 +10,8 @@ TAP_FAILED=0
 # A subshell cannot count a failure, and its output may be discarded.  So it leaves a
 # line in this file, and tap_end fails the script.
 TAP_LOST=${TMPDIR:-/tmp}/tap-lost.$SRANDOM
+# A subshell whose results do get counted sets this to its own level.
+TAP_SHELL=0
 
 # Bash calls this in a subshell.  To find out whether a program exists, use command -v.
 command_not_found_handle() {
@@ -30,7 +32,7 @@ fail() {
     TAP_FAILED=$((TAP_FAILED + 1))
     echo "not ok $TAP_DONE - $1"
     if [[ -n ${2-} ]]; then diag "$2"; fi
-    ((BASH_SUBSHELL == 0)) || echo "failed in a subshell: $1" >>"$TAP_LOST"
+    ((BASH_SUBSHELL == TAP_SHELL)) || echo "failed in a subshell: $1" >>"$TAP_LOST"
 }
 
 # diag TEXT - for people; each line becomes a comment.

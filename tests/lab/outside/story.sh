@@ -4,6 +4,7 @@
 
 TAP_DONE=0
 TAP_FAILED=0
+TAP_SHELL=$BASH_SUBSHELL
 # shellcheck disable=SC2004,SC2153 # it has names; two that look alike
 for h in "${LAB_HOSTS[@]}"; do
     LAB_DEVICE[$h]=${SAN_DEVICE}0
