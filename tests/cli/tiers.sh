@@ -50,6 +50,9 @@ check "a test that the end of the run stops is skipped" \
 script tidies bash "pass begun; trap 'sleep 60' EXIT"
 check "one that it stops after the plan does not fail" \
     env STOP_AT=$((EPOCHSECONDS + 2)) tests/run "$dir/tidies.sh"
+script interrupted bash "fail data; kill \$(ps -o ppid= \$PPID); sleep 60"
+JOURNAL=$dir/journal tests/run-one "$dir/interrupted.sh"
+is "an interruption loses no failure" "$(<"$dir/journal")" "0 1 0 $dir/interrupted.sh"
 
 # spoiled NAME COMMANDS - a script with one good check and these fails under both runners.
 spoiled() {
