@@ -25,6 +25,8 @@
 #define TIMEOUT_MS  300
 /* What a machine that is busy with other things may add to a bound. */
 #define SLACK_MS   1000
+/* For lose_writes: the paths must last until the writes have been sent. */
+#define LOSING_TIMEOUT_MS (TIMEOUT_MS + SLACK_MS)
 #define PATIENT_MS 15000
 #define BLOCK      4096u
 
@@ -359,7 +361,7 @@ lose_writes(struct host *h, struct lun_tally *t, int byte)
         back++;
     }
     assert_in_range(clock_ms() - begin_ms, 0,
-                    TIMEOUT_MS + INTERVAL_MS + SLACK_MS);
+                    LOSING_TIMEOUT_MS + INTERVAL_MS + SLACK_MS);
 }
 
 /* ---- the frame ---------------------------------------------------------- */

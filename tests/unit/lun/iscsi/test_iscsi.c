@@ -459,7 +459,7 @@ test_all_paths_lost_and_found(void **state)
     struct lun_tally *t = lun_tally_create();
 
     (void)state;
-    host_up(&h, 1, 2);
+    host_up_with(&h, 1, 2, LOSING_TIMEOUT_MS);
     san_mute(2);
     san_mute(3);
     lose_writes(&h, t, 0xAA);
@@ -516,7 +516,7 @@ test_no_ghost_of_a_stopped_target(void **state)
     struct host h;
 
     (void)state;
-    host_up(&h, 1, 2);
+    host_up_with(&h, 1, 2, LOSING_TIMEOUT_MS);
     for (int round = 0; round < 5; round++) {
         kill(san.pid, SIGSTOP);
         lose_writes(&h, NULL, 0xAA);
@@ -572,7 +572,7 @@ test_destroy_is_bounded_and_counts(void **state)
     uint64_t begin_ms;
 
     (void)state;
-    host_up(&h, 1, 2);
+    host_up_with(&h, 1, 2, LOSING_TIMEOUT_MS);
     kill(san.pid, SIGSTOP);
     lose_writes(&h, NULL, 0xAA);
     lun_queue_destroy(h.q);

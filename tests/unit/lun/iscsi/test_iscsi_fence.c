@@ -182,7 +182,7 @@ test_refused_resets_are_not_asked_for_all_the_time(void **state)
     unsigned n;
 
     (void)state;
-    host_up(&a, 1, 2);
+    host_up_with(&a, 1, 2, LOSING_TIMEOUT_MS);
     await_keys(1, 2);
     refuses_reset = true;
     refusals = 0;
@@ -211,7 +211,7 @@ test_host_fenced_while_cut_off_finds_out(void **state)
     struct lun_tally *t = lun_tally_create();
 
     (void)state;
-    host_up(&a, 1, 2);
+    host_up_with(&a, 1, 2, LOSING_TIMEOUT_MS);
     host_up(&b, 2, 4);
     san_mute(2);
     san_mute(3);

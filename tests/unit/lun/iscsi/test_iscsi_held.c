@@ -291,7 +291,7 @@ test_a_nexus_rests_before_it_resets(void **state)
     struct host a;
     struct host b;
     pthread_t thread;
-    unsigned sent = 0;
+    unsigned sent = 0, judged = 0;
 
     (void)state;
     host_up_patiently(&a, 10, 2);
@@ -299,7 +299,7 @@ test_a_nexus_rests_before_it_resets(void **state)
     resets = sent_at_resets = 0;
     reading = true;
     assert_int_equal(pthread_create(&thread, NULL, read_on, &a), 0);
-    for (unsigned i = 1; i <= 5; i++) {
+    for (unsigned i = 1; judged < 5 && i <= 50; i++) {
         uint64_t begin_ms = clock_ms();
 
         assert_int_equal(lun_fence(a.lun, 11, soon()), 0);
@@ -307,12 +307,15 @@ test_a_nexus_rests_before_it_resets(void **state)
         /* On a busy machine the requests can outlast the rest. */
         if (clock_ms() - begin_ms >= ISCSI_REST_MS)
             sent_at_resets = 0;
+        else
+            judged++;
         sent += atomic_exchange(&sent_at_resets, 0);
         assert_int_equal(lun_check_registration(b.lun, soon()), -EBADE);
         assert_int_equal(lun_register(b.lun, soon()), 0);
     }
     reading = false;
     pthread_join(thread, NULL);
+    assert_true(judged > 0);
     assert_int_equal(sent, 0);
     assert_int_equal(host_down(&a), 0);
     assert_int_equal(host_down(&b), 0);

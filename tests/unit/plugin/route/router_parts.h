@@ -67,6 +67,7 @@ static struct {
     bool local_save_hangs; /* of a state without peers, until it is cleared */
     struct state saved_at_open; /* what was on disk when a peer was asked */
     bool local_usable, local_slow;
+    bool parks, parked; /* the router, at its next look at the monitor */
     uint64_t probe_ms; /* when one last succeeded */
     unsigned probe_latency_ms;
     struct lun_status lun;
@@ -375,6 +376,11 @@ void
 __wrap_monitor_get(struct monitor *m, struct monitor_status *st)
 {
     (void)m;
+    for (bool parks = true; parks;) {
+        LOCKED(parks = t.parks; t.parked |= parks);
+        if (parks)
+            usleep(1000);
+    }
     memset(st, 0, sizeof *st);
     LOCKED(st->lun = t.lun; st->verdict.state = t.local_slow     ? VERDICT_SLOW
                                                 : t.local_usable ? VERDICT_GOOD
@@ -633,7 +639,7 @@ static inline int
 teardown(void **state)
 {
     (void)state;
-    LOCKED(t.local_save_hangs = false);
+    LOCKED(t.local_save_hangs = t.parks = false);
     router_stop(router);
     return 0;
 }
@@ -684,6 +690,15 @@ saved_local(void)
     return local;
 }
 
+static inline bool
+is_parked(void)
+{
+    bool parked;
+
+    LOCKED(parked = t.parked);
+    return parked;
+}
+
 /* A request that went in; what it left with is told to the router. */
 static inline void
 fail_request(bool writes, bool dirty, enum route_event_kind kind, int error)
@@ -692,8 +707,13 @@ fail_request(bool writes, bool dirty, enum route_event_kind kind, int error)
     struct gate *g = router_gate(router);
 
     assert_int_equal(gate_enter(g, &rq, 0), 0);
+    /* Otherwise the router could find the write before the report, and get rid
+     * of it by registering again. */
+    LOCKED(t.parks = true; t.parked = false);
+    eventually((news(), is_parked()));
     gate_leave(g, &rq, dirty);
     router_report_error(router, kind, rq.route.serial, error);
+    LOCKED(t.parks = false);
     gate_finish(g, &rq);
 }
 

@@ -424,10 +424,18 @@ expect_closed(struct bench *b)
 static inline void
 order(struct bench *b, enum session_order o)
 {
+    struct pollfd woken = {.fd = b->wake_fd, .events = POLLIN};
     uint64_t one = 1;
 
     atomic_store(&b->order, (int)o);
     assert_int_equal(write(b->wake_fd, &one, sizeof one), sizeof one);
+    if (o != SESSION_DRAIN && o != SESSION_RUN)
+        return;
+    /* Requests follow, and must not overtake the order.  The loop reads it
+     * between two wake-ups. */
+    eventually(poll(&woken, 1, 0) == 0);
+    assert_int_equal(write(b->wake_fd, &one, sizeof one), sizeof one);
+    eventually(poll(&woken, 1, 0) == 0);
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
