@@ -154,13 +154,14 @@ fault: all rules $(TOOLS) $(SMALL_VM)
 
 # A SAN and three hosts with the kernel's multipath, in guests; T="NAME..." runs
 # these scenarios, LATE= how many late writes, LAB_SLOW= for a busy machine.
-# Those on /dev/detour/NAME run once for each LAB_DRIVER=.
+# Those on /dev/detour/NAME run once for each LAB_DRIVER=.  ADOPTION=0 leaves out the
+# slowest four, on adopting a cluster.
 .PHONY: lab
 lab: all rules $(TOOLS) $(SMALL_VM)
 	@status=0; for driver in $(or $(LAB_DRIVER),nbd ublk); do \
 	  BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) \
 	  LAB_DRIVER=$$driver tests/lab/lab $(T) || status=1; done; \
-	$(if $(T),,BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) LAB_DRIVER=nbd \
+	$(if $(T)$(filter 0,$(ADOPTION)),,BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) LAB_DRIVER=nbd \
 	  tests/lab/lab adoption-by-hand adoption-upgrade adoption-bypass adoption \
 	  || status=1;) exit $$status
 
