@@ -206,6 +206,7 @@ learn(enum line_kind kind, const struct kept_proof *p, struct kept_proof *found)
     } else if (kind == LINE_OTHER_REVISION && !is_proven(found)) {
         /* so far it is as bad as the worst one */
         found->partial_abort |= p->partial_abort;
+        found->plain_preempt |= p->plain_preempt;
         found->state = KEPT_CHANGED;
     }
 }
@@ -343,8 +344,10 @@ kept_write(const char *statedir, const struct lun_array *a, bool fit,
     partial =
         (aborts & KEPT_ABORT_PARTIAL) || (is_proven(&old) && old.partial_abort);
     if (old.aborts_silent &&
-        !(aborts & (KEPT_ABORT_ANSWERED | KEPT_DROPS_NOTHING)))
-        aborts |= KEPT_ABORT_SILENT;
+        !(aborts &
+          (KEPT_ABORT_SILENT | KEPT_ABORT_ANSWERED | KEPT_DROPS_NOTHING)))
+        aborts |=
+            KEPT_ABORT_SILENT | (old.plain_preempt ? KEPT_PLAIN_PREEMPT : 0);
     fprintf(f, "%s\t%s\t%s\t%s\t%s%s%s%s%s%s%s\n", a->vendor, a->product,
             a->revision, verdicts[fit][partial], day,
             aborts & KEPT_ABORT_PATH_FENCE ? "\t" PATH_FENCE : "",

@@ -164,6 +164,23 @@ test_dropping_is_remembered_until_a_proof_sees_answers(void **state)
 }
 
 static void
+test_a_missing_abort_is_remembered_until_a_proof_sees_one(void **state)
+{
+    struct lun_array a = {"ACME", "DISK", "1"};
+    unsigned seen = KEPT_ABORT_SILENT | KEPT_PLAIN_PREEMPT;
+
+    (void)state;
+    assert_int_equal(kept_write(statedir, &a, true, seen), 0);
+    assert_true(quirk_fence_stalls_all(&a, "", statedir));
+    assert_int_equal(kept_write(statedir, &a, true, KEPT_ABORT_USUAL), 0);
+    assert_true(quirk_fence_stalls_all(&a, "", statedir));
+    strcpy(a.revision, "2");
+    assert_true(quirk_fence_stalls_all(&a, "", statedir));
+    assert_int_equal(kept_write(statedir, &a, true, KEPT_ABORT_SILENT), 0);
+    assert_false(quirk_fence_stalls_all(&a, "", statedir));
+}
+
+static void
 test_answers_count_only_for_their_revision(void **state)
 {
     struct lun_array a = {"ACME", "DISK", "1"};
@@ -381,6 +398,8 @@ main(void)
         cmocka_unit_test_teardown(test_bad_line_is_named, forget),
         cmocka_unit_test_teardown(
             test_dropping_is_remembered_until_a_proof_sees_answers, forget),
+        cmocka_unit_test_teardown(
+            test_a_missing_abort_is_remembered_until_a_proof_sees_one, forget),
         cmocka_unit_test_teardown(test_answers_count_only_for_their_revision,
                                   forget),
         cmocka_unit_test_teardown(test_file_that_cannot_be_read, forget),
