@@ -23,10 +23,12 @@ compare_writes(struct life *l, const struct traffic *t, uint64_t now_ms)
 
     if (t->writes > l->writes) {
         w->done_ms = l->sampled_ms;
-        if (took_ms / (t->writes - l->writes) < LUN_PROMPT_MS)
+        if (t->written != l->written &&
+            took_ms / (t->writes - l->writes) < LUN_PROMPT_MS)
             w->prompt_ms = l->sampled_ms;
     }
     w->flowing_ms = t->writing ? MAX(w->flowing_ms, w->prompt_ms) : now_ms;
+    l->written = t->written;
     l->writes = t->writes;
     l->writes_ms = t->writes_ms;
 }

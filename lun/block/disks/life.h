@@ -17,7 +17,7 @@ struct life {
     uint64_t quiet_ms; /* the sample since which nothing has completed */
 
     /* private */
-    uint64_t sectors, writes, writes_ms;
+    uint64_t sectors, written, writes, writes_ms;
     uint64_t commands; /* the fewest since quiet_ms */
     bool has_sent;     /* their number has grown since then */
     bool knows_port;

@@ -36,6 +36,7 @@ read_stat(const char *name, const char *attribute)
         fields[i] = strtoull(rest, &rest, 10);
     return (struct traffic){.sectors =
                                 fields[SECTORS_READ] + fields[SECTORS_WRITTEN],
+                            .written = fields[SECTORS_WRITTEN],
                             .writes = fields[WRITES],
                             .writes_ms = fields[WRITE_TICKS],
                             .commands = fields[IN_FLIGHT]};

@@ -10,7 +10,8 @@ struct traffic {
     /* Of completed reads and writes.  The counts of commands would not do: they
      * also advance on a dead path, and with each failed dispatch of dm. */
     uint64_t sectors;
-    uint64_t writes, writes_ms; /* completed, and the sum of their times */
+    uint64_t written;           /* those of the writes */
+    uint64_t writes, writes_ms; /* such a count, and the sum of their times */
     uint64_t writing;           /* writes in flight */
     uint64_t commands;          /* in flight */
     bool full;                  /* they may have used up the queue */

@@ -141,12 +141,28 @@ test_writes_flow_only_while_they_are_prompt_or_absent(void **state)
     (void)state;
     assert_int_equal(sample_writes(&l, t, 1000).flowing_ms, 1000);
     t = (struct traffic){.writing = 1, .writes = 2, .writes_ms = 9000};
+    t.written = 16;
     assert_int_equal(sample_writes(&l, t, 2000).done_ms, 1000);
     assert_int_equal(sample_writes(&l, t, 3000).prompt_ms, 0);
     assert_int_equal(sample_writes(&l, t, 4000).flowing_ms, 1000);
     t.writes++;
+    t.written += 8;
     assert_int_equal(sample_writes(&l, t, 5000).prompt_ms, 4000);
     assert_int_equal(sample_writes(&l, t, 6000).flowing_ms, 4000);
+}
+
+static void
+test_writes_that_find_the_queue_full_are_not_prompt(void **state)
+{
+    struct life l = {0};
+    struct traffic t = {.writing = 32, .writes = 10, .written = 80};
+    struct lun_writes first = sample_writes(&l, t, 10000), later;
+
+    (void)state;
+    t.writes += 500;
+    later = sample_writes(&l, t, 11000);
+    assert_int_equal(later.prompt_ms, first.prompt_ms);
+    assert_int_equal(later.flowing_ms, first.flowing_ms);
 }
 
 int
@@ -158,6 +174,7 @@ main(void)
         cmocka_unit_test(
             test_an_nvme_queue_may_have_filled_just_before_the_probe),
         cmocka_unit_test(test_writes_flow_only_while_they_are_prompt_or_absent),
+        cmocka_unit_test(test_writes_that_find_the_queue_full_are_not_prompt),
         cmocka_unit_test(test_a_lost_read_is_no_full_queue),
         cmocka_unit_test(test_a_read_that_adds_no_command_is_held),
         cmocka_unit_test(
