@@ -98,23 +98,18 @@ save_error(struct router *r)
     return e ? json_string(strerror(-e)) : NULL;
 }
 
+/* detourctl status prints these two texts with every wait. */
 static json_t *
-wait_detail(struct router *r, const struct route *t, enum wait_reason why)
+spared_wait(const struct route *t, const struct lun_status *st)
 {
-    bool local = t->phase == ROUTE_LOCAL;
-    struct lun_status st;
+    bool is_known = t->phase == ROUTE_LOCAL && st->lossy_path[0];
 
-    lun_get_status(r->lun, &st);
-    if (st.key_path[0] && route_holds(t->phase))
-        return json_sprintf("the registration waits on path %s", st.key_path);
-    if (why == WAIT_MULTIPATH && r->spares_others)
-        return json_sprintf(
-            "a fence would stall every host on this array. Take a faulty path "
-            "out of use (multipathd fail path %s), or accept that stall "
-            "(detourctl %s %s)",
-            local && st.lossy_path[0] ? st.lossy_path : "NAME",
-            local ? "redirect" : "return", r->opt.lun->name);
-    return reason(r, t->failure);
+    return json_pack(
+        "{ss so}", "for", "Linux, because a fence would stall every host",
+        "until",
+        json_sprintf("Linux times out the command, or the faulty path is taken "
+                     "out of use (multipathd fail path %s)",
+                     is_known ? st->lossy_path : "NAME"));
 }
 
 static json_t *
@@ -122,12 +117,21 @@ report_wait(struct router *r, const struct route *t)
 {
     enum wait_reason why = r->wait;
     const struct wait_row *w = &wait_table[why];
+    struct lun_status st;
+    json_t *wait;
 
     if (why == WAIT_NONE)
         return json_null();
-    return json_pack("{ss ss ss sb so}", "name", w->name, "for", w->what,
-                     "until", w->until, "safety", w->kind == WAIT_SAFETY,
-                     "detail", wait_detail(r, t, why));
+    lun_get_status(r->lun, &st);
+    wait = json_pack(
+        "{ss ss ss sb so}", "name", w->name, "for", w->what, "until", w->until,
+        "safety", w->kind == WAIT_SAFETY, "detail",
+        st.key_path[0] && route_holds(t->phase)
+            ? json_sprintf("the registration waits on path %s", st.key_path)
+            : reason(r, t->failure));
+    if (why == WAIT_MULTIPATH && r->spares_others)
+        json_object_update_new(wait, spared_wait(t, &st));
+    return wait;
 }
 
 static json_t *

@@ -35,6 +35,10 @@ for array in preempt=partial preempt=refused; do
 done
 check "or if SCST would stop them all for its held writes" \
     holds "$STAYS && others < 1" "${site[@]}" aborts=silent pr_order=exclusive abort_ms=15000 story=hang:1+28
+status_says() { "$SIM" trace=2 "seed=${SIM_SEED:-1}" "${@:2}" | grep " ctl .*$1"; }
+check "status says so, and names the remedy" \
+    status_says 'a fence would stall every host.*multipathd fail path' "${site[@]}" think_ms=1000 depth=1 \
+    aborts=silent pr_order=exclusive abort_ms=15000 story=hang:1+55
 check "idle NVMe namespaces do not make silent paths look full" \
     holds 'failovers == 1 && wait < 2.2' transport=nvme idle_luns=7 hosts=2 seeds=6 think_ms=20 depth=32 bulk=no \
     failback_s=1 story=stall:1+6
