@@ -23,6 +23,7 @@
 
 #include "common/topology.h"
 #include "common/command.h"
+#include "common/recent.h"
 #include "lun/durable.h"
 
 struct lun;
@@ -141,6 +142,7 @@ struct lun_path {
     uint64_t lossy_ms; /* of the last timeout, or failure soon after another */
     char error[160];   /* why it failed; "" while good */
     char detail[160];  /* what else is known, for people; or "" */
+    struct recent outages; /* changes from good to failed */
 };
 
 #define LUN_MAP_NAME_MAX 128 /* with the final NUL */
@@ -187,7 +189,7 @@ struct lun_status {
     struct topology topology; /* as reported, unchecked */
     bool can_trim, can_zero;
     struct lun_view view;
-    bool wrong_id;    /* expected_id differs: nothing is served */
+    bool wrong_id; /* expected_id differs: nothing is served */
     struct lun_array array;
     bool own_initiator; /* iscsi://: the sessions and keys are this process's */
     bool logged_in;     /* iscsi: the array has ever accepted a login */
@@ -280,7 +282,7 @@ struct lun_writes {
 struct lun_life {
     uint64_t worked_ms; /* it has completed a read or write */
     uint64_t heard_ms;  /* the array has refused one, or answered another LUN */
-    uint64_t held_ms;   /* Linux has no room for a probe, which proves nothing */
+    uint64_t held_ms; /* Linux has no room for a probe, which proves nothing */
     uint64_t crowded_ms; /* when any one path last had no room */
     struct lun_writes writes;
 };
@@ -290,7 +292,7 @@ struct lun_path_reads {
     uint64_t answer_ms; /* a path answered then, and another is silent; or 0 */
     /* When the oldest read was sent that a path in use has not completed; or 0 */
     uint64_t pending_ms;
-    bool refused; /* such a path has failed its read */
+    bool refused;         /* such a path has failed its read */
     struct lun_life life; /* only with send; also of NVMe */
 };
 
@@ -357,8 +359,8 @@ struct lun_io {
 
     /* set by the library */
     enum view_cache cache; /* durable_need */
-    char *data; /* count bytes of LUN_BUFFER_ALIGN-aligned memory */
-    int error;  /* valid when it was reaped: 0 or -errno */
+    char *data;            /* count bytes of LUN_BUFFER_ALIGN-aligned memory */
+    int error;             /* valid when it was reaped: 0 or -errno */
     /* With an error: it is that of a flush, or may be; what others have written
      * may be lost with it (flushes.h).  A LUN_FLUSH, or what LUN_FUA took. */
     bool flush_failed;

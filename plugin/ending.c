@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/control/restarts.h"
 #include "common/control/tick.h"
 #include "common/log.h"
 #include "lun/flushes.h"
@@ -182,6 +183,7 @@ end_when_asked(void *opaque)
 
     (void)opaque;
     wait_until_asked();
+    restarts_end();
     if (atomic_load(&cleaning))
         return NULL;
     n = count_connections();

@@ -109,7 +109,7 @@ handle(void *unused, const char *method, const char *path, const json_t *body,
             return reply_error(reply, 405, "status requires GET");
         *reply = router_status(door_router());
         json_object_set_new(*reply, "errors", failures_status());
-        json_object_set_new(*reply, "incident", recorder_last());
+        recorder_report(*reply);
         json_object_set_new(*reply, "lost_sockets", listeners_lost());
         json_object_set_new(*reply, "socket", socket_status());
         json_object_set_new(*reply, "vhost", vhost_status());

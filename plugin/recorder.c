@@ -11,6 +11,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "common/control/restarts.h"
 #include "common/file/shared.h"
 #include "common/file/incident_file.h"
 #include "common/log.h"
@@ -19,6 +20,7 @@
 #include "lun/paths/report.h"
 #include "plugin/front/door.h"
 #include "plugin/incident/incident.h"
+#include "plugin/incident/stalls.h"
 
 struct stamp {
     uint64_t ran_ms; /* clock_real_ms; earlier by the wait of a request */
@@ -27,28 +29,44 @@ struct stamp {
 
 /* fixed after recorder_init */
 static const struct parameters *parameters;
-static char stamp_path[PATH_MAX], file_path[PATH_MAX];
+static char socket_path[PATH_MAX], stamp_path[PATH_MAX], file_path[PATH_MAX];
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static bool running; /* guarded by lock, which is held while at the door */
 static pthread_mutex_t last_lock = PTHREAD_MUTEX_INITIALIZER;
-static json_t *last; /* guarded by last_lock */
+/* guarded by last_lock */
+static json_t *last;    /* this process's last record */
+static json_t *history; /* the file's records */
+static struct incident present;
+static struct stalls stalls;
+
+/* Seconds since 1970. */
+static double
+wall_s(uint64_t then_ms)
+{
+    struct timespec now;
+
+    clock_gettime(CLOCK_REALTIME, &now);
+    return (double)now.tv_sec + (double)now.tv_nsec / 1e9 -
+           (double)(clock_real_ms() - then_ms) / 1000;
+}
+
+static double
+duration_s(const struct incident *i)
+{
+    uint64_t until_ms = i->ended_ms ? i->ended_ms : clock_real_ms();
+
+    return (double)(until_ms - i->began_ms) / 1000;
+}
 
 /* Logs it, and returns its record. */
 static json_t *
 report(const struct incident *i)
 {
-    uint64_t now_ms = clock_real_ms();
-    double lasted_s =
-        (double)((i->ended_ms ? i->ended_ms : now_ms) - i->began_ms) / 1000;
+    double began_s = wall_s(i->began_ms), lasted_s = duration_s(i);
     char start[32] = "", text[640];
-    struct timespec now;
-    double began_s;
     struct tm tm;
 
-    clock_gettime(CLOCK_REALTIME, &now);
-    began_s = (double)now.tv_sec + (double)now.tv_nsec / 1e9 -
-              (double)(now_ms - i->began_ms) / 1000;
     if (gmtime_r(&(time_t){(time_t)began_s}, &tm))
         strftime(start, sizeof start, "%FT%TZ", &tm);
     snprintf(text, sizeof text,
@@ -74,28 +92,49 @@ look_locked(void)
 {
     struct gate *g = router_gate(door_enter());
     struct stamp s = {0};
-    uint64_t waiting_ms;
+    uint64_t answered_ms = gate_take_wait_ms(g), waiting_ms, absence_ms;
     json_t *record = NULL;
     struct gate_stats st;
     SCOPED_FD fd = -1;
 
     gate_get_stats(g, &st);
-    waiting_ms = MAX(st.stalled_ms, st.oldest_held_ms);
+    waiting_ms = st.no_progress_ms;
     s.ran_ms = clock_real_ms() - waiting_ms;
-    if (incident_poll(gate_take_wait_ms(g), waiting_ms, &s.incident)) {
+    if (incident_poll(answered_ms, waiting_ms, &s.incident)) {
         record = report(&s.incident);
         s.incident = (struct incident){0};
     }
     door_leave();
+    absence_ms = incident_take_absence_ms();
+    pthread_mutex_lock(&last_lock);
+    present = s.incident;
+    stalls_note(&stalls, MAX(answered_ms, absence_ms), waiting_ms,
+                clock_real_ms());
+    pthread_mutex_unlock(&last_lock);
     fd = shared_open(stamp_path, O_WRONLY | O_CREAT, 0600);
     if (fd >= 0)
         (void)!write(fd, &s, sizeof s);
     return record;
 }
 
+/* Takes record.  The history grows even if the file cannot be written. */
+static void
+remember(json_t *record)
+{
+    SCOPED_LOCK(&last_lock);
+    json_array_append(history, record);
+    if (json_array_size(history) > INCIDENT_FILE_KEEP)
+        json_array_remove(history, 0);
+    json_decref(last);
+    last = record;
+}
+
 static void *
 run(void *unused)
 {
+    json_t *earlier = incident_file_read(file_path);
+
+    LOCKED(&last_lock, history = earlier);
     for (;; sleep(1)) {
         json_auto_t *record = LOCKED(&lock, running ? look_locked() : NULL);
         int e;
@@ -106,7 +145,7 @@ run(void *unused)
         if (e < 0)
             log_warning("%s: %s: the incident is only in the log", file_path,
                         strerror(-e));
-        json_decref(EXCHANGED(&last_lock, last, json_deep_copy(record)));
+        remember(json_deep_copy(record));
     }
     return unused;
 }
@@ -119,6 +158,7 @@ recorder_init(const struct parameters *p, const char *control_path)
     SCOPED_FD fd = -1;
 
     parameters = p;
+    snprintf(socket_path, sizeof socket_path, "%s", control_path);
     snprintf(stamp_path, sizeof stamp_path, "%s/plugin-%s-%s.stamp",
              p->config->rundir, p->lun_name, p->client);
     snprintf(file_path, sizeof file_path, "%s/" INCIDENT_FILE,
@@ -132,12 +172,14 @@ recorder_init(const struct parameters *p, const char *control_path)
          stamped.st_size == offsetof(struct stamp, incident.reason_ms)) &&
         read(fd, &s, sizeof s) == stamped.st_size &&
         s.ran_ms <= clock_real_ms())
-        incident_inherit(&s.incident, s.ran_ms);
+        incident_inherit(&s.incident, s.ran_ms,
+                         restarts_has_crashed(control_path));
 }
 
 void
 recorder_start(void)
 {
+    restarts_begin(socket_path);
     running = true;
     if (thread_start(NULL, run, NULL) < 0)
         log_warning("cannot start a thread: incidents are not recorded");
@@ -156,9 +198,48 @@ recorder_stop(void)
     unlink(stamp_path);
 }
 
-json_t *
-recorder_last(void)
+/* Only a few fields, because detour-health keeps the answers of all plugins. */
+static json_t *
+incidents_locked(void)
 {
+    double now_s = wall_s(clock_real_ms());
+    json_t *all = json_array(), *record;
+    size_t i;
+
+    json_array_foreach(history, i, record) {
+        double began_s, lasted_s;
+        json_int_t wait_ms;
+        const char *cause;
+
+        if (json_unpack(record, "{sF sF sI ss}", "time", &began_s, "duration_s",
+                        &lasted_s, "longest_wait_ms", &wait_ms, "cause",
+                        &cause) == 0 &&
+            began_s + lasted_s > now_s - INCIDENT_SHOWN_S)
+            json_array_append_new(all, json_pack("{sf sf sI ss}", "time",
+                                                 began_s, "duration_s",
+                                                 lasted_s, "longest_wait_ms",
+                                                 wait_ms, "cause", cause));
+    }
+    if (present.began_ms)
+        json_array_append_new(
+            all, json_pack("{sf sf sI so sb}", "time", wall_s(present.began_ms),
+                           "duration_s", duration_s(&present),
+                           "longest_wait_ms", (json_int_t)present.wait_ms,
+                           "cause", report_text(present.cause), "ongoing", 1));
+    return all;
+}
+
+void
+recorder_report(json_t *status)
+{
+    json_object_set_new(status, "restarts", restarts_status());
     SCOPED_LOCK(&last_lock);
-    return last ? json_deep_copy(last) : json_null();
+    json_object_set_new(status, "incident",
+                        last ? json_deep_copy(last) : json_null());
+    json_object_set_new(status, "incidents", incidents_locked());
+    json_object_set_new(
+        status, "stalls",
+        json_pack("{sI sI so}", "count", (json_int_t)stalls.count, "long",
+                  (json_int_t)stalls.long_count, "time_ms",
+                  recent_json(&stalls.time_ms, clock_real_ms())));
 }

@@ -26,6 +26,7 @@
 #include "common/control/watchdog.h"
 #include "common/link/certs.h"
 #include "common/control/control.h"
+#include "common/control/restarts.h"
 #include "lun/helper/separate.h"
 #include "lun/keys/reserve_file.h"
 #include "lun/flushes.h"
@@ -339,9 +340,11 @@ run(const struct config *c, int signals)
     if (control)
         control_let_read(control, c->health.group);
     if (listeners) {
+        restarts_begin(path);
         daemon_notify("READY=1");
         log_info("serving as %s (version %s)", c->self->name, DETOUR_VERSION);
         serve(s, signals, listeners);
+        restarts_end();
         status = 0;
     }
     listen_close(listeners, c->self->naddresses);

@@ -15,6 +15,7 @@
 #include "common/clock.h"
 #include "common/link/export.h"
 #include "common/log.h"
+#include "common/control/restarts.h"
 #include "common/control/shutdown.h"
 #include "lun/paths/report.h"
 #include "proxy/share/share_drill.h"
@@ -116,6 +117,7 @@ status(struct server *s, json_t **reply)
                   (json_int_t)atomic_load(&s->tls_errors), "luns", luns,
                   "configuration", report_configuration(s->config, NULL));
     json_object_set_new(*reply, "statedir_low", json_boolean(ballast_is_low()));
+    json_object_set_new(*reply, "restarts", restarts_status());
     return 200;
 }
 

@@ -9,6 +9,8 @@
 /* The file's name, from LUN and client. */
 #define INCIDENT_FILE      "%s@%s.incidents"
 #define INCIDENT_FILE_KEEP 50
+/* Status and the status page show those of the last day. */
+#define INCIDENT_SHOWN_S 86400
 
 /* incident_file_read - a new array; empty if the file is missing or damaged. */
 json_t *incident_file_read(const char *path);

@@ -55,6 +55,8 @@ enter(struct link *k, enum link_state state, const char *why)
 
     pthread_mutex_lock(&k->lock);
     quiet = k->stop;
+    if (state != old)
+        k->status.since_ms = clock_ms();
     k->status.state = state;
     link_text(k->status.error, why);
     k->status.info_sent_ms = 0;
@@ -549,6 +551,7 @@ link_create(const struct link_options *opt)
     k->fd = -1;
     k->backoff_ms = BACKOFF_FIRST_MS;
     k->status.state = LINK_CONNECTING;
+    k->status.since_ms = clock_ms();
     k->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     k->lead_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     err = k->wake_fd == -1 || k->lead_fd == -1 ? -errno : copy_options(k, opt);

@@ -66,6 +66,7 @@ struct link_options {
 
 struct link_status {
     enum link_state state;
+    uint64_t since_ms;     /* of the last change of state */
     char error[256];       /* why it is CONNECTING again or DEAD, or was before
                               it was PARKED and has not answered yet; or "" */
     bool silent;           /* nobody answered, nor has an INFO been since */

@@ -323,6 +323,7 @@ get_paths(void *b, struct lun_path *paths, size_t max)
                  p->stalled_ms ? "completes no commands; not in use" : "");
         paths[i].state = p->state;
         paths[i].since_ms = p->since_ms;
+        paths[i].outages = p->failures;
     }
     return l->npaths;
 }

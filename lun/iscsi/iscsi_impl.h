@@ -339,6 +339,7 @@ struct iscsi_path {
     /* guarded by lun->lock */
     enum lun_path_state state;
     uint64_t since_ms;
+    struct recent failures;
     char error[160];
     char dropped[80]; /* not "": end the session because of this */
     /* The session ends for our own reasons: the path is still called GOOD,
@@ -458,12 +459,12 @@ struct iscsi_lun {
     uint64_t last_nexus; /* the newest id */
     enum lun_registration registration;
     uint64_t registration_no;
-    uint64_t yield_ms;    /* the next one sends no REGISTER before; or 0 */
-    uint64_t retired_no;  /* the last one that a peer was asked to fence */
+    uint64_t yield_ms;       /* the next one sends no REGISTER before; or 0 */
+    uint64_t retired_no;     /* the last one that a peer was asked to fence */
     uint64_t retired_before; /* retired_no before that request */
-    uint64_t unfenced_no; /* a peer has fenced all registrations before it */
-    uint64_t key;         /* the newest */
-    bool check_keys;      /* for the keeper */
+    uint64_t unfenced_no;    /* a peer has fenced all registrations before it */
+    uint64_t key;            /* the newest */
+    bool check_keys;         /* for the keeper */
     struct iscsi_errand enrol, check; /* lun_register, lun_check_registration */
     unsigned enrol_taken;  /* enrol.ended when a caller last took the result */
     uint64_t mode_ms;      /* the mode page is not read again before */

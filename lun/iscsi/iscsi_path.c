@@ -474,6 +474,8 @@ set_state_locked(struct iscsi_path *p, enum lun_path_state state,
 {
     if (p->state != state)
         p->since_ms = clock_ms();
+    if (p->state == LUN_PATH_GOOD && state == LUN_PATH_FAILED)
+        recent_add(&p->failures, 1, p->since_ms);
     p->state = state;
     snprintf(p->error, sizeof(p->error), "%s", error);
 }

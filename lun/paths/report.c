@@ -76,9 +76,11 @@ report_paths(struct lun *l, uint64_t now_ms)
     for (size_t i = 0; i < n && i < LUN_PATH_MAX; i++) {
         const struct lun_path *p = &paths[i];
         json_t *path = json_pack(
-            "{s:o, s:s, s:o, s:o, s:o}", "name", report_text(p->name), "state",
-            path_states[p->state], "since_s", report_age(p->since_ms, now_ms),
-            "error", text_or_null(p->error), "detail", text_or_null(p->detail));
+            "{s:o, s:s, s:o, s:o, s:o, s:o*}", "name", report_text(p->name),
+            "state", path_states[p->state], "since_s",
+            report_age(p->since_ms, now_ms), "error", text_or_null(p->error),
+            "detail", text_or_null(p->detail), "failures",
+            p->outages.total ? recent_json(&p->outages, now_ms) : NULL);
 
         if (json_array_append_new(array, path))
             return NULL;

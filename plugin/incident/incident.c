@@ -9,9 +9,12 @@
 
 #include "common/clock.h"
 #include "common/scoped.h"
+#include "common/stall.h"
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static struct incident present; /* guarded by lock */
+/* guarded by lock */
+static struct incident present;
+static uint64_t absence_ms;
 
 static void
 begin_locked(uint64_t began_ms, const char *cause)
@@ -44,7 +47,11 @@ incident_note_route(const struct incident_route *r)
 
     SCOPED_LOCK(&lock);
     if (present.absent_ms && r->open) {
-        present.wait_ms = MAX(present.wait_ms, now_ms - present.absent_ms);
+        absence_ms = now_ms - present.absent_ms;
+        if (absence_ms >= STALL_WARN_MS)
+            begin_locked(present.absent_ms, "the plugin was restarted");
+        if (present.began_ms)
+            present.wait_ms = MAX(present.wait_ms, absence_ms);
         present.absent_ms = 0;
     }
     if (r->open && !r->cause) {
@@ -78,7 +85,7 @@ incident_note_fence(const char *host)
 }
 
 void
-incident_inherit(const struct incident *old, uint64_t ran_ms)
+incident_inherit(const struct incident *old, uint64_t ran_ms, bool crashed)
 {
     SCOPED_LOCK(&lock);
     present = *old;
@@ -89,7 +96,14 @@ incident_inherit(const struct incident *old, uint64_t ran_ms)
     present.ended_ms = 0;
     if (!present.absent_ms)
         present.absent_ms = ran_ms;
-    begin_locked(ran_ms, "the plugin was restarted");
+    if (crashed)
+        begin_locked(ran_ms, "the plugin was restarted after a crash");
+}
+
+uint64_t
+incident_take_absence_ms(void)
+{
+    return EXCHANGED(&lock, absence_ms, 0);
 }
 
 bool
@@ -99,7 +113,7 @@ incident_poll(uint64_t answered_ms, uint64_t waiting_ms, struct incident *i)
     bool over;
 
     SCOPED_LOCK(&lock);
-    if (!present.began_ms && answered_ms >= INCIDENT_WAIT_MS) {
+    if (!present.began_ms && answered_ms >= STALL_WARN_MS) {
         begin_locked(now_ms - answered_ms, "a request completed late");
         present.ended_ms = now_ms;
     }

@@ -10,9 +10,6 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A wait of this length is an incident even if the route notices nothing. */
-#define INCIDENT_WAIT_MS 5000
-
 /* Holds no pointer, so that a successor can read it from a file. */
 struct incident {
     uint64_t began_ms;  /* 0: there is none */
@@ -44,10 +41,16 @@ void incident_note_wait(const char *name, uint64_t ms);
 void incident_note_fence(const char *host);
 
 /* incident_inherit - the predecessor last ran at ran_ms, and had old then.
- * Requests are taken to have waited from then until the first route opens. */
-void incident_inherit(const struct incident *old, uint64_t ran_ms);
+ * Requests are taken to have waited from then until the first route opens.
+ * Without a crash, only a stall makes that an incident. */
+void incident_inherit(const struct incident *old, uint64_t ran_ms,
+                      bool crashed);
 
-/* incident_poll - account for requests, and copy the incident to *i.
+/* incident_take_absence_ms - that wait, once it has ended; 0 in later calls. */
+uint64_t incident_take_absence_ms(void);
+
+/* incident_poll - account for requests, and copy the incident to *i.  A stall is
+ * an incident even if the route notices nothing.
  *
  * answered_ms: the longest wait of those answered since the last call
  * waiting_ms:  the age of the oldest other one

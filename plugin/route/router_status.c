@@ -169,7 +169,7 @@ router_status(struct router *r)
     monitor_get(r->monitor, &m);
     router_want(r, &m, &keys, &want);
     return json_pack(
-        "{ss si ss ss ss ss sf so s{sI sI sI sI sI sI sI sI sb} so so so so "
+        "{ss si ss ss ss ss sf so s{sI sI sI sI sI sI sI sI sI sb} so so so so "
         "so}",
         "process", "plugin", "pid", (int)getpid(), "version", DETOUR_VERSION,
         "host", r->opt.cfg->self->name, "lun", r->opt.lun->name, "client",
@@ -178,12 +178,12 @@ router_status(struct router *r)
         report_route(r, &t), "queue", "held", (json_int_t)g.held, "oldest_ms",
         (json_int_t)g.oldest_ms, "oldest_held_ms", (json_int_t)g.oldest_held_ms,
         "inflight", (json_int_t)g.inside, "oldest_inflight_ms",
-        (json_int_t)g.stalled_ms, "longest_stall_ms",
-        (json_int_t)g.longest_wait_ms, "answered", (json_int_t)g.answered,
-        "orphans", (json_int_t)g.orphans, "given_up", g.dirty, "latency",
-        latency_json(&r->latency), "lun_status", report_lun(r->lun, &m),
-        "peers", peers_report(r->peers, &want), "configuration",
-        report_configuration(r->opt.cfg, r->opt.lun), "drill",
+        (json_int_t)g.stalled_ms, "stall_ms", (json_int_t)g.no_progress_ms,
+        "longest_stall_ms", (json_int_t)g.longest_wait_ms, "answered",
+        (json_int_t)g.answered, "orphans", (json_int_t)g.orphans, "given_up",
+        g.dirty, "latency", latency_json(&r->latency), "lun_status",
+        report_lun(r->lun, &m), "peers", peers_report(r->peers, &want),
+        "configuration", report_configuration(r->opt.cfg, r->opt.lun), "drill",
         router_drill_status(r));
 }
 

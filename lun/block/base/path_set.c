@@ -48,6 +48,9 @@ path_set_carry(struct path_set *seen, const struct path_set *before,
         p->since_ms = old && old->state == p->state ? old->since_ms : now_ms;
         if (old && old->link_up && p->link_up)
             carry_losses(p, old, now_ms);
+        p->outages = old ? old->outages : (struct recent){0};
+        if (old && old->state == LUN_PATH_GOOD && p->state == LUN_PATH_FAILED)
+            recent_add(&p->outages, 1, now_ms);
         news |=
             !old || old->state != p->state || strcmp(old->error, p->error) != 0;
     }

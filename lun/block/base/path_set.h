@@ -22,7 +22,8 @@ const struct lun_path *path_set_find(const struct path_set *s,
                                      const char *name);
 
 /* path_set_carry - make seen, just gathered, follow on before: a path that is
- * in the state it was in keeps its since_ms, others changed at now_ms.
+ * in the state it was in keeps its since_ms, others changed at now_ms.  Each
+ * path's failures are counted on.
  *
  * returns: did a path come or go, or change its state or error?
  */

@@ -670,6 +670,9 @@ gate_get_stats(struct gate *g, struct gate_stats *st)
             st->held--;
         else
             *oldest = MAX(*oldest, age_ms(rq, since_ms, now));
+        if (!rq->deferred)
+            st->no_progress_ms =
+                MAX(st->no_progress_ms, age_ms(rq, rq->progress_ms, now));
         if (rq->inside)
             st->stalled_ms =
                 MAX(st->stalled_ms, age_ms(rq, rq->progress_ms, now));

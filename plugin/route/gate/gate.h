@@ -286,6 +286,9 @@ struct gate_stats {
     uint64_t oldest_inside_ms, oldest_held_ms; /* ages; 0: nobody */
     uint64_t stalled_ms; /* as oldest_inside_ms, but with earlier attempts */
     uint64_t oldest_ms;  /* of either kind, since it came */
+    /* The longest that a request has made no progress, wherever it waits.  A
+     * trim or zero that waits for its turn progresses with those before it. */
+    uint64_t no_progress_ms;
     uint64_t longest_wait_ms;
     unsigned long answered;
     unsigned orphans; /* ranges that writes wait for */

@@ -646,19 +646,23 @@ report_peer(struct peers *p, struct peer *peer, const struct peers_lun *want)
         if (!st.would_serve && st.refusal[0])
             cause = export_cause_name(export_refusal_parse(st.refusal).cause);
         json_array_append_new(
-            links, json_pack("{ss ss ss sI}", "address",
+            links, json_pack("{ss ss ss sI so*}", "address",
                              peer->host->addresses[i % peer->host->naddresses],
                              "state", names[st.state], "error", st.error,
-                             "rtt_us", (json_int_t)st.rtt_us));
+                             "rtt_us", (json_int_t)st.rtt_us, "down_s",
+                             st.state == LINK_CONNECTING
+                                 ? report_age(st.since_ms, clock_ms())
+                                 : NULL));
     }
     return json_pack(
-        "{ss ss ss ss ss sb sb sI so so so*}", "host", peer->host->name,
+        "{ss ss ss ss ss sb sb sI so so so* so*}", "host", peer->host->name,
         "state", ready ? "ready" : "not ready", "reason", problem, "cause",
         ready ? "" : cause, "same_lun",
         peer->foreign ? "other identity" : proof_name(peer->proof.state),
         "serving", peer->serves > 0, "slow", info.slow, "load",
         (json_int_t)info.load, "failed", report_failures(&peer->failures),
-        "links", links, "view", view);
+        "links", links, "view", view, "lag_ms",
+        info.lag_ms ? json_integer((json_int_t)info.lag_ms) : NULL);
 }
 
 json_t *

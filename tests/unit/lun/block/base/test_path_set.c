@@ -99,6 +99,23 @@ test_a_second_failure_names_a_path_whose_link_stays_up(void **state)
     assert_string_equal(path_set_lossy(&now, SENT_MS), "nvme0c1n1");
 }
 
+static void
+test_each_failure_of_a_path_counts_once(void **state)
+{
+    struct path_set before = one_failed_earlier;
+
+    (void)state;
+    for (unsigned i = 0; i < 8; i++) {
+        struct path_set seen = one_failed_earlier;
+
+        seen.paths[0].state = i % 4 < 2 ? LUN_PATH_FAILED : LUN_PATH_GOOD;
+        path_set_carry(&seen, &before, SENT_MS + i);
+        before = seen;
+    }
+    assert_int_equal(before.paths[0].outages.total, 2);
+    assert_int_equal(before.paths[1].outages.total, 0);
+}
+
 int
 main(void)
 {
@@ -110,6 +127,7 @@ main(void)
         cmocka_unit_test(test_failure_that_is_not_recorded_yet_is_a_change),
         cmocka_unit_test(test_path_that_returned_during_the_write_is_a_change),
         cmocka_unit_test(test_removed_or_replaced_path_is_a_change),
+        cmocka_unit_test(test_each_failure_of_a_path_counts_once),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

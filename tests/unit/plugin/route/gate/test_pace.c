@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The size of a trim's pieces, and its turn at the gate. */
+#include "tests/unit/moved_clock.h"
 #include "tests/unit/plugin/route/gate/gate_parts.h"
 
 #define MIB (UINT64_C(1) << 20)
@@ -127,6 +128,36 @@ test_waiting_for_a_turn_is_not_waiting_for_a_route(void **state)
     assert_int_equal(st.held, 1);
 }
 
+static uint64_t
+no_progress_ms(struct gate *g)
+{
+    struct gate_stats st;
+
+    gate_get_stats(g, &st);
+    return st.no_progress_ms;
+}
+
+static void
+test_a_long_trim_that_progresses_is_no_stall_even_when_held(void **state)
+{
+    const struct lun_command piece = {.op = LUN_TRIM, .count = MIB};
+    struct gate *g = *state;
+    struct gate_request rq[2];
+
+    open_local(g);
+    assert_int_equal(try_trim(g, &rq[0], 0, 64 * MIB), 0);
+    assert_int_equal(try_trim(g, &rq[1], 64 * MIB, 64 * MIB), -EAGAIN);
+    moved_ms += 600000;
+    assert_true(no_progress_ms(g) >= 599000);
+    gate_note_piece(g, &rq[0], &piece);
+    assert_true(no_progress_ms(g) < 300000);
+    gate_hold(g);
+    gate_leave(g, &rq[0], false);
+    assert_int_equal(gate_try(g, &rq[0], 0), -EAGAIN);
+    assert_int_equal(gate_try(g, &rq[1], 0), -EAGAIN);
+    assert_true(no_progress_ms(g) < 300000);
+}
+
 int
 main(void)
 {
@@ -138,6 +169,7 @@ main(void)
         TEST(test_pieces_end_between_the_units_of_the_array),
         TEST(test_a_large_trim_waits_its_turn_and_a_small_one_passes),
         TEST(test_waiting_for_a_turn_is_not_waiting_for_a_route),
+        TEST(test_a_long_trim_that_progresses_is_no_stall_even_when_held),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
