@@ -48,13 +48,14 @@ listen_is_ours(const char *address)
     return bind(fd, (struct sockaddr *)&a, len) == 0 || errno != EADDRNOTAVAIL;
 }
 
-static int
-open_address(const char *address, uint16_t port)
+int
+listen_try(const char *address, uint16_t port)
 {
     const int on = 1;
     struct sockaddr_storage a;
     socklen_t len = listen_address(address, port, &a);
     int fd = socket(a.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    int err;
 
     if (fd >= 0) {
         setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
@@ -63,18 +64,29 @@ open_address(const char *address, uint16_t port)
         setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on);
     }
     if (fd >= 0 && bind(fd, (struct sockaddr *)&a, len) == 0 &&
-        listen(fd, BACKLOG) == 0) {
-        log_info("listening on %s port %u", address, port);
-        if (!listen_is_ours(address))
-            log_warning("this host has no address %s yet: if it is another "
-                        "host's, correct host in [self]",
-                        address);
+        listen(fd, BACKLOG) == 0)
         return fd;
-    }
-    log_error("listen %s port %u: %s", address, port, strerror(errno));
+    err = -errno;
     if (fd >= 0)
         close(fd);
-    return -1;
+    return err;
+}
+
+static int
+open_address(const char *address, uint16_t port)
+{
+    int fd = listen_try(address, port);
+
+    if (fd < 0) {
+        log_error("listen %s port %u: %s", address, port, strerror(-fd));
+        return -1;
+    }
+    log_info("listening on %s port %u", address, port);
+    if (!listen_is_ours(address))
+        log_warning("this host has no address %s yet: if it is another "
+                    "host's, correct host in [self]",
+                    address);
+    return fd;
 }
 
 int *

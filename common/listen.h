@@ -21,6 +21,9 @@
  */
 int *listen_open(const struct config_host *h);
 
+/* listen_try - one such socket, or -errno; it logs nothing. */
+int listen_try(const char *address, uint16_t port);
+
 /* listen_close - those of the n fds that are not negative, and the array. */
 void listen_close(int *fds, size_t n);
 

@@ -13,7 +13,9 @@
 #include "ctl/base/ctl_print.h"
 #include "ctl/system/text.h"
 #include "health/judge/causes.h"
+#include "health/judge/compare.h"
 #include "health/judge/fields.h"
+#include "health/judge/incidents.h"
 #include "health/judge/judge.h"
 #include "health/judge/judge_vhost.h"
 #include "health/judge/survey.h"
@@ -157,22 +159,25 @@ note_old_code(struct picture_source *s)
                     "its program was replaced or removed after it started");
 }
 
-/* Only this host's detour-health knows the other hosts' vhost-user disks. */
-static void
-add_vhost_causes(const struct ctl *c, const struct config *config,
-                 json_t *causes)
+/* Only this host's detour-health knows the other hosts' vhost-user disks, and
+ * whether their VMs are stalled.
+ *
+ * returns: its summary; NULL if that is not needed or not available */
+static json_t *
+ask_health(const struct ctl *c, const struct config *config)
 {
     struct ctl_call call = {.config = config, .path = "/status?summary"};
+    json_t *summary;
 
-    for (size_t i = 0; config && i < c->n; i++)
-        if (field_has(c->calls[i].reply, "vhost") && config->nhosts > 1)
+    for (size_t i = 0; config && config->nhosts > 1 && i < c->n; i++)
+        if (field_has(c->calls[i].reply, "vhost") ||
+            compare_is_needed(c->calls[i].reply))
             call.address = ctl_health_of(config, config->self)->addresses[0];
     if (!call.address || ctl_ask(&call, 1) < 0)
-        return;
-    JSON_EACH(cause, json_object_get(call.reply, "causes"))
-        if (field_is(cause, "cause", JUDGE_VHOST_HOSTS))
-            json_array_append(causes, cause);
+        return NULL;
+    summary = json_incref(call.reply);
     ctl_call_fini(&call);
+    return summary;
 }
 
 json_t *
@@ -181,6 +186,7 @@ ctl_diagnose(const struct ctl *c, const struct config *config)
     const struct config unknown = {.rundir = c->rundir};
     const struct moment now = {clock_ms(), time(NULL)};
     FREED char **paths = text_array(c->n, sizeof *paths);
+    json_auto_t *health = ask_health(c, config);
     json_t *checks, *all;
     struct picture p;
 
@@ -204,10 +210,14 @@ ctl_diagnose(const struct ctl *c, const struct config *config)
         p.bypass = survey_bypass(config);
         p.bypass_unknown = !p.bypass;
     }
+    p.stalled_hosts = field_value(health, "stalled_hosts");
     checks = judge(&p, &now);
-    all = json_pack("{s:o, s:o, s:O}", "checks", checks, "causes",
-                    causes(&p, checks, c->lun, &now), "devices", p.devices);
-    add_vhost_causes(c, config, json_object_get(all, "causes"));
+    all = json_pack("{s:o, s:o, s:O, s:o}", "checks", checks, "causes",
+                    causes(&p, checks, c->lun, &now), "devices", p.devices,
+                    "incidents", incidents(&p, c->lun, &now));
+    JSON_EACH(cause, json_object_get(health, "causes"))
+        if (field_is(cause, "cause", JUDGE_VHOST_HOSTS))
+            json_array_append(json_object_get(all, "causes"), cause);
     ctl_scrub(all);
     picture_fini(&p);
     return all;
@@ -226,7 +236,7 @@ ctl_dump(FILE *f, json_t *o, size_t format)
 }
 
 int
-ctl_print_json(const struct ctl *c, json_t *causes)
+ctl_print_json(const struct ctl *c, const json_t *diagnosis)
 {
     json_t *all = json_array();
 
@@ -237,9 +247,11 @@ ctl_print_json(const struct ctl *c, json_t *causes)
                            "error", call->error[0] ? call->error : NULL,
                            "answer", call->reply));
     return ctl_dump(stdout,
-                    json_pack("{s:o, s:o, s:O*}", "processes", all, "devices",
-                              device_record_list(c->rundir, ""), "causes",
-                              causes),
+                    json_pack("{s:o, s:o, s:O*, s:O*}", "processes", all,
+                              "devices", device_record_list(c->rundir, ""),
+                              "causes", json_object_get(diagnosis, "causes"),
+                              "incidents",
+                              json_object_get(diagnosis, "incidents")),
                     JSON_INDENT(2) | JSON_REAL_PRECISION(12));
 }
 

@@ -70,7 +70,8 @@ void ctl_forget(struct ctl *c);
  *
  * config may be NULL: then nothing is held against it.
  *
- * returns: {"checks": as judge(), "causes": as causes(), "devices": as
+ * returns: {"checks": as judge(), "causes": as causes(),
+ *          "incidents": as incidents(), "devices": as
  *          device_record_list()}, without control characters; NULL without
  *          memory
  */
@@ -93,8 +94,8 @@ int ctl_none_found(const struct ctl *c, const char *what);
  * owns:    takes o */
 int ctl_dump(FILE *f, json_t *o, size_t format);
 
-/* ctl_print_json - the answers, with causes unless that is NULL; returns
- * negative when they have no JSON. */
-int ctl_print_json(const struct ctl *c, json_t *causes);
+/* ctl_print_json - the answers, with the causes and incidents of a
+ * ctl_diagnose unless that is NULL; returns negative when they have no JSON. */
+int ctl_print_json(const struct ctl *c, const json_t *diagnosis);
 
 #endif

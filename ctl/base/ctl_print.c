@@ -93,6 +93,9 @@ print_path(FILE *f, const json_t *p)
     print(f, p, "{*state} for {since_s}");
     if (json_is_string(json_object_get(p, "detail")))
         print(f, p, " ({detail})");
+    if (field_has(p, "failures"))
+        print(f, json_object_get(p, "failures"),
+              ", failures: {total} ({hour} within an hour)");
     print_reason(f, p, "error");
 }
 

@@ -180,6 +180,8 @@ add_causes(struct check *k, const json_t *causes)
         for (size_t i = 0; field_is(cause, "cause", "bypass") && i < k->nluns;
              i++)
             k->luns[i].bypassed |= text_has(about, k->luns[i].config->name);
+        if (field_true(cause, "past"))
+            continue;
         /* The other parts find these again. */
         if (text_matches("^(setup|bypass|certificate)$",
                          field_text(cause, "cause")))

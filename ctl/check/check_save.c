@@ -22,6 +22,7 @@ is_outage(struct ctl *c)
     JSON_EACH(check, json_object_get(diagnosis, "checks"))
         if (!field_is(check, "status", "pass") && !field_true(check, "later") &&
             (field_is(check, "status", "fail") ||
+             field_is(check, "aspect", "queue") ||
              field_is(check, "aspect", "probe") ||
              field_is(check, "aspect", "device")))
             return true;

@@ -222,11 +222,27 @@ ctl_cluster_print(FILE *f, json_t *cluster, bool brief)
     print_trouble(f, hosts, rows, brief);
 }
 
+static bool
+host_passes_now(const json_t *host)
+{
+    const json_t *causes =
+        json_object_get(json_object_get(host, "answer"), "causes");
+
+    if (!field_is(host, "status", "warn") || json_array_size(causes) == 0)
+        return field_is(host, "status", "pass");
+    JSON_EACH(cause, causes)
+        if (!field_true(cause, "past"))
+            return false;
+    return true;
+}
+
 bool
 ctl_cluster_as_wanted(const json_t *cluster)
 {
     const json_t *hosts = json_object_get(cluster, "hosts");
-    size_t n = json_array_size(hosts);
 
-    return n > 0 && field_count(hosts, "status", "pass") == n;
+    JSON_EACH(host, hosts)
+        if (!host_passes_now(host))
+            return false;
+    return json_array_size(hosts) > 0;
 }

@@ -29,7 +29,7 @@ json_t *ctl_cluster_ask_host(const struct config *c,
  * Control characters in strings are replaced in cluster. */
 void ctl_cluster_print(FILE *f, json_t *cluster, bool brief);
 
-/* ctl_cluster_as_wanted - does every host pass? */
+/* ctl_cluster_as_wanted - does every host pass, except for past events? */
 bool ctl_cluster_as_wanted(const json_t *cluster);
 
 #endif

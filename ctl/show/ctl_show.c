@@ -3,6 +3,7 @@
 #include "ctl/base/commands.h"
 
 #include <stdio.h>
+#include <sys/param.h>
 #include <sys/time.h>
 #include <time.h>
 #include <unistd.h>
@@ -20,6 +21,7 @@
 
 #define WATCH_INTERVAL_S 1
 #define SAMPLE_MS        500
+#define INCIDENTS_SHOWN  3
 
 /* A detour.conf that was copied, with the other host's line. */
 static void
@@ -86,6 +88,33 @@ print_accepted(const json_t *checks)
         printf("Accepted findings: %s. See detourctl check.\n", text);
 }
 
+static void
+print_incident(const json_t *incident)
+{
+    double age_s = (double)time(NULL) - field_number(incident, "time", 0);
+
+    fputs("  ", stdout);
+    field_span(stdout, MAX(age_s, 0), FIELD_SPACED);
+    printf(" ago, %s: %s; longest wait %.1f s; %s ",
+           field_text(incident, "about"), field_text(incident, "cause"),
+           field_number(incident, "longest_wait_ms", 0) / 1000,
+           field_true(incident, "ongoing") ? "ongoing for" : "lasted");
+    field_span(stdout, field_number(incident, "duration_s", 0), FIELD_SPACED);
+    puts("");
+}
+
+static void
+print_incidents(const json_t *incidents)
+{
+    size_t n = json_array_size(incidents);
+
+    if (n == 0)
+        return;
+    puts("\nRecent incidents (all: detourctl events):");
+    for (size_t i = n - MIN(n, INCIDENTS_SHOWN); i < n; i++)
+        print_incident(json_array_get(incidents, i));
+}
+
 /* Prints what was gathered; before is an earlier ctl_brief_sample, or NULL. */
 static int
 show(struct ctl *c, const json_t *before)
@@ -100,14 +129,16 @@ show(struct ctl *c, const json_t *before)
             ctl_scrub(c->calls[i].reply);
     }
     diagnosis = text_need(ctl_diagnose(c, c->config));
-    if (c->json && ctl_print_json(c, json_object_get(diagnosis, "causes")) < 0)
+    if (c->json && ctl_print_json(c, diagnosis) < 0)
         return CTL_CANNOT;
     if (c->brief)
         ctl_brief_print(stdout, c, diagnosis, before);
     else if (!c->json)
         print_long(c, diagnosis);
-    if (!c->json)
+    if (!c->json) {
+        print_incidents(json_object_get(diagnosis, "incidents"));
         print_accepted(json_object_get(diagnosis, "checks"));
+    }
     return judge_as_wanted(json_object_get(diagnosis, "checks"), c->lun)
                ? CTL_AS_WANTED
                : CTL_NOT_AS_WANTED;

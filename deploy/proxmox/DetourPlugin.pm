@@ -108,16 +108,20 @@ sub route {
     my %phase = map { $_ => 'unknown' } @_;
     my (undef, $text) = ask(qw(detourctl --json --client main status));
     my $status = eval { decode_json($text) } // return 'unknown';
-    my %causes = map { $_->{cause} => 1 }
+    my %causes = map { $_->{cause} => $_->{status} // 'fail' }
         grep { grep { $phase{$_} } $_->{about}->@* } ($status->{causes} // [])->@*;
 
     return 'no_route' if $causes{no_route};
-    return 'stalled' if grep { $causes{$_} } qw(array_down never_opened hung queued);
+    return 'stalled' if grep { $causes{$_} } qw(array_down never_opened queued);
     for my $plugin (grep { $_ && $_->{route} } map { $_->{answer} } $status->{processes}->@*) {
         $phase{ $plugin->{lun} } &&= $plugin->{route}{phase};
     }
+    my $is_local = !grep { $_ ne 'local' } values %phase;
+
+    # A busy array must neither take the storage offline nor start an evacuation.
+    return 'stalled' if $causes{hung} && ($causes{hung} eq 'fail' || !$is_local);
     return 'unknown' if grep { $_ eq 'unknown' } values %phase;
-    return (grep { $_ ne 'local' } values %phase) ? 'redirected' : 'local';
+    return $is_local ? 'local' : 'redirected';
 }
 
 # refusal LUN... - why a guest that migrates to this node would stall; or false.

@@ -187,6 +187,8 @@ main(int argc, char **argv)
     /* Left to adapt, glibc keeps freed bodies of many MB in each thread's heap.
      */
     mallopt(M_MMAP_THRESHOLD, 128 * 1024);
+    /* With a heap for each thread, each would keep its own peak of JSON. */
+    mallopt(M_ARENA_MAX, 1);
     good = load(&s, o.check ? config_load_health(o.config, stderr)
                             : config_last_observe(config_load_health, o.config,
                                                   stderr));

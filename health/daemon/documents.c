@@ -7,7 +7,9 @@
 
 #include "common/control/ctl_client.h"
 #include "health/judge/causes.h"
+#include "health/judge/compare.h"
 #include "health/judge/fields.h"
+#include "health/judge/incidents.h"
 #include "health/judge/outlook.h"
 
 /* RFC 3339, in UTC. */
@@ -67,7 +69,7 @@ certificates(const struct picture *p)
 
 /* The worst first. */
 static json_t *
-outlooks(const struct picture *p, const json_t *checks,
+outlooks(const struct picture *p, const json_t *checks, const json_t *stalled,
          const struct moment *now)
 {
     json_t *a = json_array();
@@ -80,7 +82,7 @@ outlooks(const struct picture *p, const json_t *checks,
 
         if (!field_is(s->answer, "process", "plugin") ||
             picture_silent(s, PICTURE_SILENT_MS, now->ms) ||
-            !outlook(s->answer, text, sizeof text))
+            !outlook(s->answer, stalled, text, sizeof text))
             continue;
         l = judge_vms(checks, s->name);
         o = json_pack("{s:O?, s:O?, s:s, s:s}", "lun",
@@ -109,22 +111,24 @@ carried(const struct picture *p, const struct moment *now)
 json_t *
 documents_status(const struct picture *p, const struct moment *now)
 {
+    json_auto_t *stalled = compare_stalled_hosts(p, now);
     json_t *checks = judge(p, now);
 
     if (!checks)
         return NULL;
     return json_pack(
         "{s:s, s:s, s:s, s:o, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, "
-        "s:f}",
+        "s:f, s:o, s:O}",
         "cluster", p->config->cluster_name, "host", p->config->self->name,
         "version", DETOUR_VERSION, "time", time_text(now->wall), "status",
         level_name(judge_worst(checks, NULL)), "causes",
-        causes(p, checks, NULL, now), "outlook", outlooks(p, checks, now),
-        "luns", judge_luns(p, checks, now), "checks", checks, "processes",
-        processes(p, now), "devices",
+        causes(p, checks, NULL, now), "outlook",
+        outlooks(p, checks, stalled, now), "luns", judge_luns(p, checks, now),
+        "checks", checks, "processes", processes(p, now), "devices",
         p->devices ? json_incref(p->devices) : json_array(), "certificates",
         certificates(p), "carries", carried(p, now), "redirect_alarm_s",
-        p->config->health.redirect_alarm / 1000.0);
+        p->config->health.redirect_alarm / 1000.0, "incidents",
+        incidents(p, NULL, now), "stalled_hosts", stalled);
 }
 
 /* ---- /health ----------------------------------------------------------- */

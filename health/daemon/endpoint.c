@@ -19,16 +19,20 @@
 #include "common/log.h"
 #include "health/daemon/documents.h"
 #include "common/control/http.h"
+#include "health/daemon/gzip.h"
 #include "health/daemon/metrics.h"
 #include "health/daemon/page.h"
 #include "health/daemon/summary.h"
+#include "health/judge/compare.h"
+#include "health/judge/fields.h"
 #include "health/judge/judge_vhost.h"
 
 #define CLIENTS        64u /* at once, for each address */
 #define CLIENTS_PER_IP 16u /* or one machine could keep all others waiting */
 #define CLIENT_MS      10000
 #define CLIENT_MEMORY  (32 * 1024)
-#define PAGES          6
+#define SERVERS        (CONFIG_ADDRESSES_MAX + 2) /* with those on loopback */
+#define PAGES          7
 /* Every host polls the summary, and none needs it fresher than this. */
 #define SUMMARY_SHARED_MS 500
 /* Slow clients keep old bodies alive.  Beyond this many bytes, large pages are
@@ -41,6 +45,7 @@ struct answer {
     const char *type;
     char *body; /* malloc's */
     size_t len;
+    bool gzip;
 };
 
 /* An answer that all connections which send it share. */
@@ -48,6 +53,7 @@ struct body {
     atomic_uint refs;
     unsigned status;
     const char *type;
+    bool gzip;
     size_t len;
     char text[];
 };
@@ -63,24 +69,30 @@ struct endpoint {
     bool client_certificates;
     char *policy;
     const struct credentials *tls;
-    struct http *servers[CONFIG_ADDRESSES_MAX];
+    struct http *servers[SERVERS];
+    size_t nservers;
 };
 
 /* ---- bodies ------------------------------------------------------------ */
 
-/* Frees a->body; NULL without memory, also if a has no body. */
+/* Takes a->body; NULL without memory, also if a has no body.  The text is moved
+ * within its block, because a copy of /metrics can take 20 MB. */
 static struct body *
 body_take(const struct answer *a)
 {
-    struct body *b = a->body ? malloc(sizeof *b + a->len) : NULL;
+    struct body *b = a->body ? realloc(a->body, sizeof *b + a->len) : NULL;
 
-    if (b) {
-        *b = (struct body){
-            .refs = 1, .status = a->status, .type = a->type, .len = a->len};
-        memcpy(b->text, a->body, a->len);
-        bodies_bytes += a->len;
+    if (!b) {
+        free(a->body);
+        return NULL;
     }
-    free(a->body);
+    memmove(b->text, b, a->len);
+    *b = (struct body){.refs = 1,
+                       .status = a->status,
+                       .type = a->type,
+                       .gzip = a->gzip,
+                       .len = a->len};
+    bodies_bytes += a->len;
     return b;
 }
 
@@ -104,7 +116,7 @@ static struct body *
 plain_text(unsigned status, const char *text)
 {
     return body_take(&(struct answer){status, "text/plain; charset=utf-8",
-                                      strdup(text), strlen(text)});
+                                      strdup(text), strlen(text), false});
 }
 
 /* What a page is made from. */
@@ -152,6 +164,22 @@ make_summary(struct answer *a, const struct view *v)
     json_body(a, status);
 }
 
+/* A released detourctl reads at most 4 MiB.  Only the page needs these. */
+static void
+drop_incidents(json_t *cluster)
+{
+    JSON_EACH(host, json_object_get(cluster, "hosts")) {
+        const json_t *answer = json_object_get(host, "answer");
+        json_t *copy;
+
+        if (!field_true(answer, "summary"))
+            continue;
+        copy = json_copy((json_t *)answer);
+        json_object_del(copy, "incidents");
+        json_object_set_new(host, "answer", copy);
+    }
+}
+
 static void
 make_cluster(struct answer *a, const struct view *v)
 {
@@ -163,6 +191,7 @@ make_cluster(struct answer *a, const struct view *v)
         all = json_pack("{s:s}", "error", why);
     } else if (status) {
         all = documents_cluster(v->p, status, v->now);
+        drop_incidents(all);
     }
     json_body(a, all);
 }
@@ -175,6 +204,22 @@ make_metrics(struct answer *a, const struct view *v)
     if (f) {
         metrics_write(f, v->status);
         fclose(f);
+    }
+}
+
+static void
+make_compressed_metrics(struct answer *a, const struct view *v)
+{
+    FILE *f = open_memstream(&a->body, &a->len);
+    FILE *plain = f ? gzip_open(f) : NULL;
+
+    if (plain) {
+        metrics_write(plain, v->status);
+        a->gzip = fclose(plain) == 0;
+    }
+    if (f && (fclose(f) != 0 || !a->gzip)) {
+        free(a->body);
+        a->body = NULL;
     }
 }
 
@@ -195,9 +240,11 @@ static const struct {
     const char *path, *type;
     void (*make)(struct answer *a, const struct view *v);
     bool summary; /* only with "?summary" */
+    bool gzip;    /* only for a client that accepts gzip */
     bool hosts;   /* shows the other hosts */
 } pages[PAGES] = {
     {"/health", "application/health+json", make_health, .hosts = false},
+    {"/metrics", METRICS_CONTENT_TYPE, make_compressed_metrics, .gzip = true},
     {"/metrics", METRICS_CONTENT_TYPE, make_metrics, .hosts = false},
     {"/status", "application/json", make_summary, .summary = true},
     {"/status", "application/json", make_status, .hosts = false},
@@ -215,6 +262,15 @@ is_outdated(const struct endpoint *e, size_t i, uint64_t now_ms)
         return now_ms >= made_ms + ENDPOINT_SHARED_MS;
     return now_ms >= made_ms + SUMMARY_SHARED_MS &&
            !gather_rests_since(e->gather, made_ms);
+}
+
+static bool
+checks_need_hosts(const struct picture *p)
+{
+    for (size_t i = 0; i < p->nprocesses; i++)
+        if (compare_is_needed(p->processes[i].answer))
+            return true;
+    return judge_vhost_needs_hosts(p);
 }
 
 /* The page as it is now, or was a moment ago, with a reference for the caller;
@@ -235,7 +291,7 @@ get_page(struct endpoint *e, size_t i, const struct moment *now)
                               "too many slow clients; try again\n");
         }
         body_put(b);
-        if (pages[i].hosts || judge_vhost_needs_hosts(p))
+        if (pages[i].hosts || checks_need_hosts(p))
             gather_read_hosts(e->gather);
         status = documents_status(p, now);
         if (status)
@@ -269,6 +325,7 @@ send_body(struct endpoint *e, struct MHD_Connection *conn, struct body *a)
         MHD_add_response_header(r, "X-Content-Type-Options", "nosniff") &&
         MHD_add_response_header(r, "Content-Security-Policy", e->policy) &&
         MHD_add_response_header(r, "Connection", "close") &&
+        (!a->gzip || MHD_add_response_header(r, "Content-Encoding", "gzip")) &&
         (a->status != MHD_HTTP_METHOD_NOT_ALLOWED ||
          MHD_add_response_header(r, "Allow", "GET, HEAD, OPTIONS")))
         result = MHD_queue_response(conn, a->status, r);
@@ -312,6 +369,8 @@ on_request(void *cls, struct MHD_Connection *conn, const char *url,
     bool summary =
         MHD_lookup_connection_value_n(conn, MHD_GET_ARGUMENT_KIND, "summary",
                                       strlen("summary"), NULL, NULL) == MHD_YES;
+    bool gzip = gzip_is_accepted(
+        MHD_lookup_connection_value(conn, MHD_HEADER_KIND, "Accept-Encoding"));
 
     (void)version;
     (void)data;
@@ -328,7 +387,8 @@ on_request(void *cls, struct MHD_Connection *conn, const char *url,
     for (size_t i = 0; i < PAGES; i++) {
         struct body *b;
 
-        if (strcmp(url, pages[i].path) || (pages[i].summary && !summary))
+        if (strcmp(url, pages[i].path) || (pages[i].summary && !summary) ||
+            (pages[i].gzip && !gzip))
             continue;
         b = get_page(e, i, &now);
         return b ? send_body(e, conn, b)
@@ -366,12 +426,31 @@ start_servers(struct endpoint *e, int *fds, size_t n)
         int fd = fds[i];
 
         fds[i] = -1;
-        e->servers[i] = http_start_take_fd(fd, &opt);
-        if (!e->servers[i]) {
+        e->servers[e->nservers] = http_start_take_fd(fd, &opt);
+        if (!e->servers[e->nservers++]) {
             log_error("cannot serve HTTP%s: %s", opt.tls ? " over TLS" : "",
                       strerror(errno));
             return false;
         }
+    }
+    return true;
+}
+
+/* For local agents.  The host may lack IPv6, or another program may have the
+ * port there, and neither is a reason to leave the host unmonitored. */
+static bool
+start_on_loopback(struct endpoint *e, uint16_t port)
+{
+    static const char *const addresses[] = {"127.0.0.1", "::1"};
+
+    for (size_t i = 0; i < 2; i++) {
+        int fd = listen_try(addresses[i], port);
+
+        if (fd < 0)
+            log_info("not listening on %s port %u: %s", addresses[i], port,
+                     strerror(-fd));
+        else if (!start_servers(e, &fd, 1))
+            return false;
     }
     return true;
 }
@@ -394,6 +473,8 @@ start(struct endpoint *e, const struct config *c)
         return false;
     good = start_servers(e, fds, at.naddresses);
     listen_close(fds, at.naddresses);
+    if (good && c->health.at.naddresses == 0)
+        good = start_on_loopback(e, at.port);
     return good;
 }
 
@@ -421,7 +502,7 @@ endpoint_stop(struct endpoint *e)
 {
     if (!e)
         return;
-    for (size_t i = 0; i < CONFIG_ADDRESSES_MAX; i++)
+    for (size_t i = 0; i < e->nservers; i++)
         http_stop(e->servers[i]);
     for (size_t i = 0; i < PAGES; i++)
         body_put(e->last[i].body);

@@ -20,6 +20,9 @@ static const struct metric metrics_process[] = {
     {"detour_process_uptime_seconds", "gauge",
      "Time since the process started.", METRICS_OF_PROCESS,
      .field = "uptime_s"},
+    {"detour_process_restarts_total", "counter",
+     "Unplanned restarts since the last orderly stop.", METRICS_OF_PROCESS,
+     .part = "restarts", .field = "total"},
     {0},
 };
 
@@ -180,6 +183,32 @@ write_faults(struct sample *o, const json_t *checks)
     }
 }
 
+/* More exact than detour_fault, so that a rule can tell whether another alert
+ * reports the same failure. */
+static void
+write_failures(struct sample *o, const json_t *checks)
+{
+    json_auto_t *written = json_object();
+    char key[600];
+
+    sample_begin(o, "detour_failure", "gauge", "1 for each check that fails.");
+    JSON_EACH(c, checks) {
+        const char *aspect = field_text(c, "aspect");
+        const char *source = field_text(c, "source");
+        const char *state = field_text(c, "value");
+
+        if (!field_is(c, "status", "fail"))
+            continue;
+        o->labels.lun = field_text(c, "lun");
+        field_print(key, sizeof key, "%s %s %s %s", aspect, state, source,
+                    o->labels.lun);
+        if (!json_object_get(written, key))
+            sample_write(o, 1, "aspect", aspect, "source", source, "state",
+                         state, NULL);
+        json_object_set_new(written, key, json_true());
+    }
+}
+
 void
 metrics_write(FILE *f, const json_t *status)
 {
@@ -198,6 +227,7 @@ metrics_write(FILE *f, const json_t *status)
     sample_field(&o, status, "redirect_alarm_s", 1);
     write_luns(&o, get(status, "luns"));
     write_faults(&o, get(status, "checks"));
+    write_failures(&o, get(status, "checks"));
     write_devices(&o, get(status, "devices"));
     write_processes(&o, processes);
     write_certificates(&o, get(status, "certificates"));

@@ -23,6 +23,14 @@ paths_good(const struct sample *o, const json_t *lun)
                      NULL);
 }
 
+static void
+path_failures(const struct sample *o, const json_t *lun)
+{
+    JSON_EACH(path, get(lun, "paths"))
+        sample_write(o, field_number(get(path, "failures"), "total", 0), "path",
+                     field_text(path, "name"), NULL);
+}
+
 static const char *const reservations[] = {"reserved", "pending", "disabled",
                                            NULL};
 static const char *const registrations[] = {"registered", "fenced",
@@ -46,6 +54,12 @@ const struct metric metrics_lun[] = {
      METRICS_OF_LUN, .write = paths_known},
     {"detour_paths_good", "gauge", "Local paths that work.", METRICS_OF_LUN,
      .write = paths_good},
+    {"detour_path_up", "gauge", "1 if the local path works.", METRICS_OF_LUN,
+     .each = "paths", .field = "state", .word = "good",
+     .by = {{"path", "name"}}},
+    {"detour_path_failures_total", "counter",
+     "Failures of the local path that the process has seen.", METRICS_OF_LUN,
+     .write = path_failures},
     {"detour_map_queues", "gauge",
      "1 if the multipath device queues I/O when all paths are down.",
      METRICS_OF_LUN, .part = "map", .field = "queueing"},

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* What a plugin tells: its route, its requests, its peers. */
 #include "health/daemon/metrics_impl.h"
+#include "health/judge/judge.h"
 
 static const char *const phases[] = {"local",     "opening",  "redirected",
                                      "returning", "queueing", NULL};
@@ -74,7 +75,30 @@ link_rtt(const struct sample *o, const json_t *a)
     }
 }
 
+static void
+stall(const struct sample *o, const json_t *a)
+{
+    sample_write(o, judge_stall_ms(a) / 1000, NULL);
+}
+
+static void
+stalled_time(const struct sample *o, const json_t *a)
+{
+    sample_field(o, get(get(a, "stalls"), "time_ms"), "total", 1e-3);
+}
+
 const struct metric metrics_plugin[] = {
+    {"detour_stall_seconds", "gauge",
+     "The longest that a VM's request has now made no progress; 5 is warn, 30 "
+     "is fail.",
+     METRICS_OF_PLUGIN, .write = stall},
+    {"detour_stalls_total", "counter", "Stalls of at least 5 s.",
+     METRICS_OF_PLUGIN, .part = "stalls", .field = "count"},
+    {"detour_long_stalls_total", "counter", "Stalls that have reached 30 s.",
+     METRICS_OF_PLUGIN, .part = "stalls", .field = "long"},
+    {"detour_stalled_seconds_total", "counter",
+     "Time that VMs have spent in stalls.", METRICS_OF_PLUGIN,
+     .write = stalled_time},
     {"detour_route_state", "gauge", "1 for the state of the route.",
      METRICS_OF_PLUGIN, .part = "route", .field = "phase", .states = phases},
     {"detour_route_state_age_seconds", "gauge",

@@ -39,7 +39,9 @@ add_host(json_t *groups, const json_t *host)
     }
     silent = json_pack("{s:s, s:s, s:s}", "status", "unknown", "text",
                        "No response from detour-health.", "advice",
-                       "Check the host, the network and the service.");
+                       "Check the host, the network and the service. If the "
+                       "host is dead, power it off, and run this before you "
+                       "restart its VMs by hand: detourctl gone HOST");
     add_cause(groups, silent, name);
 }
 

@@ -6,7 +6,10 @@
 #include <gnutls/crypto.h>
 #include <stdlib.h>
 
+#include "health/daemon/markup.h"
 #include "health/daemon/overview.h"
+#include "health/daemon/page_paths.h"
+#include "health/daemon/page_timeline.h"
 #include "health/judge/fields.h"
 #include "health/judge/names.h"
 
@@ -28,55 +31,6 @@ extern const char detour_page_begin[] __attribute__((visibility("hidden")));
 
 /* ---- words ------------------------------------------------------------- */
 
-/* What may stand between tags and in a quoted attribute.  Control characters
- * and those that turn the direction of text have no business there. */
-static void
-text(FILE *f, const char *s)
-{
-    for (const unsigned char *p = (const unsigned char *)s; *p; p++) {
-        if (*p == '<')
-            fputs("&lt;", f);
-        else if (*p == '>')
-            fputs("&gt;", f);
-        else if (*p == '&')
-            fputs("&amp;", f);
-        else if (*p == '"')
-            fputs("&quot;", f);
-        else if (*p == '\'')
-            fputs("&#39;", f);
-        else if (*p < 0x20 || *p == 0x7f)
-            fputc('?', f);
-        else if (p[0] == 0xc2 && p[1] >= 0x80 && p[1] <= 0x9f) {
-            fputc('?', f);
-            p++;
-        } else if (p[0] == 0xe2 &&
-                   ((p[1] == 0x80 && p[2] >= 0xaa && p[2] <= 0xae) ||
-                    (p[1] == 0x81 && p[2] >= 0xa6 && p[2] <= 0xa9))) {
-            fputc('?', f);
-            p += 2;
-        } else
-            fputc(*p, f);
-    }
-}
-
-/* Markup as it is, and text for each %s in it; it knows no other conversion. */
-static void __attribute__((format(printf, 2, 3)))
-html(FILE *f, const char *markup, ...)
-{
-    va_list ap;
-
-    va_start(ap, markup);
-    for (const char *p = markup; *p; p++) {
-        if (p[0] == '%' && p[1] == 's') {
-            text(f, va_arg(ap, const char *));
-            p++;
-        } else {
-            fputc(*p, f);
-        }
-    }
-    va_end(ap);
-}
-
 static void
 field(FILE *f, const json_t *o, const char *key)
 {
@@ -89,45 +43,14 @@ field(FILE *f, const json_t *o, const char *key)
     else if (json_is_real(v))
         fprintf(f, "%.1f", json_real_value(v));
     else
-        text(f, *field_text(o, key) ? field_text(o, key) : "–");
+        markup_text(f, *field_text(o, key) ? field_text(o, key) : "–");
 }
 
 /* Markup with fields of o in it: "for {since_s}". */
 static void
-tell(FILE *f, const json_t *o, const char *markup)
+tell(FILE *f, const json_t *o, const char *format)
 {
-    field_fill(f, o, markup, field);
-}
-
-/* One of four words, whatever stands there. */
-static const char *
-level(const json_t *o)
-{
-    static const char *const known[] = {"pass", "warn", "fail"};
-
-    for (size_t i = 0; i < 3; i++)
-        if (field_is(o, "status", known[i]))
-            return known[i];
-    return "unknown";
-}
-
-/* Not by colour alone. */
-static const char *
-sign(const char *class)
-{
-    static const char *const signs[][2] = {
-        {"pass", "●"}, {"warn", "▲"}, {"fail", "■"}};
-
-    for (size_t i = 0; i < 3; i++)
-        if (strcmp(signs[i][0], class) == 0)
-            return signs[i][1];
-    return "?";
-}
-
-static void
-mark(FILE *f, const char *class, const char *words)
-{
-    html(f, "<span class=\"mark %s\">%s %s</span>", class, sign(class), words);
+    field_fill(f, o, format, field);
 }
 
 /* What is known of why, behind a colon. */
@@ -135,7 +58,7 @@ static void
 because(FILE *f, const json_t *o, const char *key)
 {
     if (*field_text(o, key))
-        html(f, ": %s", field_text(o, key));
+        markup(f, ": %s", field_text(o, key));
 }
 
 /* ---- the matrix -------------------------------------------------------- */
@@ -145,7 +68,7 @@ write_names(FILE *f, const json_t *o, const char *key)
 {
     char names[NAMES_TEXT_MAX];
 
-    text(f, names_print(json_object_get(o, key), names));
+    markup_text(f, names_print(json_object_get(o, key), names));
 }
 
 /* A cell that stands for one LUN on one host also has its age and reason. */
@@ -154,32 +77,32 @@ write_cell(FILE *f, const json_t *column, const json_t *cell)
 {
     const json_t *first = json_object_get(cell, "first");
     const char *class =
-        field_is(first, "state", "unknown") ? "unknown" : level(cell);
+        field_is(first, "state", "unknown") ? "unknown" : markup_level(cell);
     bool single = field_number(cell, "count", 0) == 1;
     char states[NAMES_TEXT_MAX];
 
     names_print(json_object_get(cell, "states"), states);
-    html(f, "<td data-host=\"");
+    markup(f, "<td data-host=\"");
     write_names(f, column, "names");
     if (!*states ||
         (strcmp(states, "off") == 0 && field_is(cell, "status", "pass"))) {
-        html(f, "\" class=\"quiet\">%s</td>",
-             *states ? "not running" : "not a member");
+        markup(f, "\" class=\"quiet\">%s</td>",
+               *states ? "not running" : "not a member");
         return;
     }
-    html(f, "\">");
-    mark(f, class, states);
+    markup(f, "\">");
+    markup_mark(f, class, states);
     if (single && field_has(first, "since_s"))
         tell(f, first, " <small>for {since_s}</small>");
     if (single && strcmp(class, "pass") && *field_text(first, "reason")) {
-        html(f, "<br><small class=\"text\">%s</small>",
-             field_text(first, "reason"));
+        markup(f, "<br><small class=\"text\">%s</small>",
+               field_text(first, "reason"));
     } else if (json_array_size(json_object_get(cell, "peers")) > 0) {
-        html(f, " <small>through ");
+        markup(f, " <small>through ");
         write_names(f, cell, "peers");
-        html(f, "</small>");
+        markup(f, "</small>");
     }
-    html(f, "</td>");
+    markup(f, "</td>");
 }
 
 static void
@@ -199,25 +122,25 @@ write_host_head(FILE *f, const json_t *cluster, const json_t *column)
     bool single = json_array_size(hosts) == 1;
     char carried[NAMES_TEXT_MAX];
 
-    html(f, "<th scope=\"col\">");
+    markup(f, "<th scope=\"col\">");
     if (single && field_has(host, "url"))
-        html(f, "<a href=\"%s\">%s</a>", field_text(host, "url"),
-             field_text(host, "host"));
+        markup(f, "<a href=\"%s\">%s</a>", field_text(host, "url"),
+               field_text(host, "host"));
     else
         write_names(f, column, "names");
     write_count(f, column, "hosts");
-    html(f, " ");
-    mark(f, level(host), level(host));
+    markup(f, " ");
+    markup_mark(f, markup_level(host), markup_level(host));
     if (*overview_carried(cluster, host, carried))
-        html(f, "<br><small class=\"text\">carrying the I/O of %s</small>",
-             carried);
+        markup(f, "<br><small class=\"text\">carrying the I/O of %s</small>",
+               carried);
     if (single && !field_true(host, "answers")) {
-        html(f, "<br><small class=\"text\">last response ");
+        markup(f, "<br><small class=\"text\">last response ");
         tell(f, host, field_has(host, "age_s") ? "{age_s} ago" : "never");
         because(f, host, "error");
-        html(f, "</small>");
+        markup(f, "</small>");
     }
-    html(f, "</th>");
+    markup(f, "</th>");
 }
 
 static void
@@ -226,21 +149,21 @@ write_matrix(FILE *f, const json_t *cluster)
     json_auto_t *matrix = overview_matrix(cluster);
     const json_t *columns = json_object_get(matrix, "columns");
 
-    html(f, "<h2>LUNs and hosts</h2>\n<div class=\"scroll\">"
-            "<table class=\"matrix\">\n<tr><th scope=\"col\">LUN</th>");
+    markup(f, "<h2>LUNs and hosts</h2>\n<div class=\"scroll\">"
+              "<table class=\"matrix\">\n<tr><th scope=\"col\">LUN</th>");
     JSON_EACH(cell, columns)
         write_host_head(f, cluster, cell);
-    html(f, "</tr>\n");
+    markup(f, "</tr>\n");
     JSON_EACH(row, json_object_get(matrix, "rows")) {
-        html(f, "<tr><th scope=\"row\">");
+        markup(f, "<tr><th scope=\"row\">");
         write_names(f, row, "names");
         write_count(f, row, "LUNs");
-        html(f, "</th>");
+        markup(f, "</th>");
         JSON_EACH(cell, json_object_get(row, "cells"))
             write_cell(f, json_array_get(columns, cell_i), cell);
-        html(f, "</tr>\n");
+        markup(f, "</tr>\n");
     }
-    html(f, "</table></div>\n");
+    markup(f, "</table></div>\n");
 }
 
 /* ---- what is wrong ----------------------------------------------------- */
@@ -250,19 +173,19 @@ static void
 write_advice(FILE *f, const char *advice)
 {
     const char *command = strstr(advice, ": detourctl ");
-    char before[400];
+    char before[500];
 
     field_print(before, sizeof before, "%.*s",
                 command ? (int)(command - advice) + 1 : (int)sizeof before,
                 advice);
-    html(f, "<p><strong>Next step:</strong> %s", before);
+    markup(f, "<p><strong>Next step:</strong> %s", before);
     if (command) {
         size_t len = strcspn(command + 2, "(");
 
         field_print(before, sizeof before, "%.*s", (int)len, command + 2);
-        html(f, " <code>%s</code>%s", before, command + 2 + len);
+        markup(f, " <code>%s</code>%s", before, command + 2 + len);
     }
-    html(f, "</p>");
+    markup(f, "</p>");
 }
 
 static void
@@ -270,19 +193,19 @@ write_cause(FILE *f, const json_t *group)
 {
     const json_t *cause = json_object_get(group, "cause");
 
-    html(f, "<section class=\"outlook %s\"><h2>%s ", level(cause),
-         sign(level(cause)));
+    markup(f, "<section class=\"outlook %s\"><h2>%s ", markup_level(cause),
+           markup_sign(markup_level(cause)));
     write_names(f, group, "hosts");
-    html(f, ": %s</h2>", field_text(cause, "text"));
+    markup(f, ": %s</h2>", field_text(cause, "text"));
     if (*field_text(cause, "advice"))
         write_advice(f, field_text(cause, "advice"));
     if (json_array_size(json_object_get(cause, "about")) > 1 &&
         json_array_size(json_object_get(group, "hosts")) == 1) {
-        html(f, "<p>Affected: ");
+        markup(f, "<p>Affected: ");
         write_names(f, cause, "about");
-        html(f, "</p>");
+        markup(f, "</p>");
     }
-    html(f, "</section>\n");
+    markup(f, "</section>\n");
 }
 
 static void
@@ -298,7 +221,7 @@ write_causes(FILE *f, const json_t *cluster)
         write_cause(f, one);
     }
     if (n > CAUSES_SHOWN)
-        html(f, "</details>\n");
+        markup(f, "</details>\n");
 }
 
 /* ---- curves ------------------------------------------------------------ */
@@ -387,14 +310,14 @@ static void
 write_row(FILE *f, const json_t *o, const char *head, const char *good,
           const char *more, const char *why)
 {
-    html(f, "<tr><th scope=\"row\">");
+    markup(f, "<tr><th scope=\"row\">");
     tell(f, o, head);
-    html(f, "</th><td>");
-    mark(f, field_is(o, "state", good) ? "pass" : "warn",
-         field_text(o, "state"));
+    markup(f, "</th><td>");
+    markup_mark(f, field_is(o, "state", good) ? "pass" : "warn",
+                field_text(o, "state"));
     tell(f, o, more);
     because(f, o, why);
-    html(f, "</td></tr>\n");
+    markup(f, "</td></tr>\n");
 }
 
 static void
@@ -405,7 +328,7 @@ write_paths(FILE *f, const json_t *lun)
     tell(f, verdict,
          "<tr><th scope=\"row\">local paths </th><td>{state} for {since_s}");
     because(f, verdict, "reason");
-    html(f, "</td></tr>\n");
+    markup(f, "</td></tr>\n");
     JSON_EACH(path, json_object_get(lun, "paths"))
         write_row(f, path, "path {name}", "good", " for {since_s}", "error");
 }
@@ -460,15 +383,15 @@ write_plugin(FILE *f, const json_t *process, const json_t *checks,
     const json_t *route = json_object_get(answer, "route");
     const json_t *lun = json_object_get(answer, "lun_status");
 
-    mark(f, level(find_check(checks, name, "route", NULL)),
-         field_text(route, "phase"));
+    markup_mark(f, markup_level(find_check(checks, name, "route", NULL)),
+                field_text(route, "phase"));
     if (*field_text(route, "peer"))
         tell(f, route, " <small>through {peer}</small>");
     tell(f, route, "</summary>\n<p class=\"text\">for {since_s}");
     if (!field_is(route, "phase", "local") ||
         !field_is(route, "reason", "starting"))
         because(f, route, "reason");
-    html(f, "</p>\n<table>\n");
+    markup(f, "</p>\n<table>\n");
     tell(f, json_object_get(answer, "queue"),
          "<tr><th scope=\"row\">requests </th><td>{held} queued (oldest "
          "{oldest_held_ms} ms), {inflight} in flight (oldest "
@@ -477,7 +400,7 @@ write_plugin(FILE *f, const json_t *process, const json_t *checks,
     write_paths(f, lun);
     write_device(f, lun);
     write_peers(f, json_object_get(answer, "peers"));
-    html(f, "</table>\n");
+    markup(f, "</table>\n");
     write_curves(f, json_object_get(history, name));
 }
 
@@ -486,14 +409,14 @@ write_share(FILE *f, const json_t *share, const json_t *checks)
 {
     const char *lun = field_text(share, "lun");
 
-    html(f, "<tr><th scope=\"row\"> %s</th><td>", lun);
-    mark(f, level(find_check(checks, "proxy", "proxy", lun)),
-         field_text(share, "state"));
+    markup(f, "<tr><th scope=\"row\"> %s</th><td>", lun);
+    markup_mark(f, markup_level(find_check(checks, "proxy", "proxy", lun)),
+                field_text(share, "state"));
     tell(f, share, " for {since_s}");
     because(f, share, "reason");
     JSON_EACH(s, json_object_get(share, "sessions"))
         tell(f, s, "<br>{host} <small>{client} for {age_s}</small>");
-    html(f, "</td></tr>\n");
+    markup(f, "</td></tr>\n");
 }
 
 static void
@@ -502,13 +425,14 @@ write_proxy(FILE *f, const json_t *process, const json_t *checks)
     const json_t *answer = json_object_get(process, "answer");
     bool draining = field_true(answer, "draining");
 
-    mark(f, draining ? "warn" : "pass", draining ? "draining" : "running");
+    markup_mark(f, draining ? "warn" : "pass",
+                draining ? "draining" : "running");
     tell(f, answer,
          "</summary>\n<p>serves this host's LUNs to its peers; connections: "
          "{connections}</p>\n<table>\n");
     JSON_EACH(share, json_object_get(answer, "luns"))
         write_share(f, share, checks);
-    html(f, "</table>\n");
+    markup(f, "</table>\n");
 }
 
 static void
@@ -517,19 +441,19 @@ write_process(FILE *f, const json_t *process, const json_t *checks,
 {
     const char *name = field_text(process, "name");
 
-    html(f, "<article><details id=\"process-%s\"><summary>%s ", name, name);
+    markup(f, "<article><details id=\"process-%s\"><summary>%s ", name, name);
     if (!field_true(process, "answers")) {
         /* nothing of what it said before: that may be wrong by now */
-        mark(f, "unknown", "unknown");
-        html(f, "</summary>\n<p class=\"text\">%s</p>\n",
-             field_text(find_check(checks, name, "process", NULL), "reason"));
+        markup_mark(f, "unknown", "unknown");
+        markup(f, "</summary>\n<p class=\"text\">%s</p>\n",
+               field_text(find_check(checks, name, "process", NULL), "reason"));
     } else if (field_is(json_object_get(process, "answer"), "process",
                         "proxy")) {
         write_proxy(f, process, checks);
     } else {
         write_plugin(f, process, checks, history);
     }
-    html(f, "</details></article>\n");
+    markup(f, "</details></article>\n");
 }
 
 static void
@@ -543,7 +467,7 @@ write_processes(FILE *f, const json_t *status, const json_t *history)
             json_array_size(json_object_get(status, "processes")));
     JSON_EACH(p, json_object_get(status, "processes"))
         write_process(f, p, checks, history);
-    html(f, "</div></details>\n");
+    markup(f, "</div></details>\n");
 }
 
 /* ---- the page ---------------------------------------------------------- */
@@ -555,14 +479,16 @@ write_content(FILE *f, const json_t *cluster, const json_t *history)
     const json_t *status = json_object_get(
         field_find(json_object_get(cluster, "hosts"), "host", own), "answer");
 
-    html(f, "<header><h1>%s</h1>", own);
-    mark(f, level(status), level(status));
-    html(f, "<small>cluster %s, detour %s, as of %s</small></header>\n",
-         field_text(cluster, "cluster"), field_text(status, "version"),
-         field_text(cluster, "time"));
+    markup(f, "<header><h1>%s</h1>", own);
+    markup_mark(f, markup_level(status), markup_level(status));
+    markup(f, "<small>cluster %s, detour %s, as of %s</small></header>\n",
+           field_text(cluster, "cluster"), field_text(status, "version"),
+           field_text(cluster, "time"));
     write_causes(f, cluster);
     if (json_array_size(json_object_get(cluster, "luns")) > 0)
         write_matrix(f, cluster);
+    page_timeline_write(f, cluster);
+    page_paths_write(f, status);
     write_processes(f, status, history);
 }
 

@@ -7,25 +7,25 @@
 
 #include "health/judge/fields.h"
 
+/* A large host has a million labels, so these avoid printf and stdio's lock. */
 static void
 write_value(FILE *f, const char *text)
 {
     for (; *text; text++) {
-        if (*text == '\\' || *text == '"')
-            fprintf(f, "\\%c", *text);
-        else if (*text == '\n')
-            fputs("\\n", f);
-        else
-            fputc(*text, f);
+        if (*text == '\\' || *text == '"' || *text == '\n')
+            putc_unlocked('\\', f);
+        putc_unlocked(*text == '\n' ? 'n' : *text, f);
     }
 }
 
 static void
 write_label(FILE *f, char *mark, const char *name, const char *value)
 {
-    fprintf(f, "%c%s=\"", *mark, name);
+    putc_unlocked(*mark, f);
+    fputs_unlocked(name, f);
+    fputs_unlocked("=\"", f);
     write_value(f, value);
-    fputc('"', f);
+    putc_unlocked('"', f);
     *mark = ',';
 }
 

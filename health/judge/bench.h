@@ -9,7 +9,8 @@
 struct bench {
     const struct picture *p;
     const struct moment *now;
-    json_t *checks; /* NULL: there was no memory */
+    json_t *checks;        /* NULL: there was no memory */
+    const json_t *stalled; /* as compare_stalled_hosts */
 
     /* of the process that is looked at */
     const char *source;
@@ -24,6 +25,7 @@ struct check {
     const char *advice; /* or NULL */
     json_t *since_s;    /* taken; NULL: not known */
     bool later;         /* all works, until something else fails or restarts */
+    bool past;          /* it reports events, and not the present state */
 };
 
 /* bench_add - append c, about b's current source. */

@@ -2,6 +2,7 @@
 /* What is wrong on this host, as one message for each cause. */
 #include "health/judge/causes.h"
 
+#include "health/judge/compare.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
 #include "health/judge/names.h"
@@ -14,7 +15,8 @@ struct effect {
 };
 
 struct grouping {
-    const char *only; /* a LUN, or NULL */
+    const char *only;      /* a LUN, or NULL */
+    const json_t *stalled; /* as compare_stalled_hosts */
     struct effect effects[OUTLOOK_FINE];
     json_t *kinds;  /* process name: its outlook_kind, unless that is fine */
     json_t *down;   /* LUN with all paths down: true if an effect reports it */
@@ -95,6 +97,8 @@ joins_effect(struct grouping *g, const json_t *check)
     const json_t *kind = json_object_get(g->kinds, field_text(check, "source"));
     json_int_t k = json_integer_value(kind);
 
+    if (kind && field_is(check, "aspect", "stalls"))
+        return k <= OUTLOOK_QUEUED; /* the stall goes on */
     if (!kind || !judge_is_felt(check))
         return false;
     /* The messages about redirected I/O say nothing of the other peers. */
@@ -110,6 +114,7 @@ static bool
 is_about_lun(const json_t *check)
 {
     return field_has(check, "lun") && !field_is(check, "aspect", "process") &&
+           !field_is(check, "aspect", "restarts") &&
            !field_is(check, "aspect", "device");
 }
 
@@ -154,6 +159,10 @@ title(const json_t *check)
         {"reservation", "No reservation on "},
         {"orphans", "Abandoned writes on "},
         {"peers", "Peer fault on "},
+        {"links", "A peer network is down for "},
+        {"stalls", "Recent stalls on "},
+        {"restarts", "Repeated restarts of "},
+        {"path_failures", "Unstable path to "},
         {"view", "Hosts disagree about "},
         {"proxy", "The proxy does not serve "},
         {"starts", "VM starts are blocked on "},
@@ -180,20 +189,21 @@ title(const json_t *check)
 
 static json_t *
 message(const char *status, const char *cause, json_t *about,
-        const struct outlook_words *w)
+        const struct outlook_words *w, json_t *past)
 {
-    return json_pack("{s:s, s:s, s:O, s:s, s:s}", "status", status, "cause",
-                     cause, "about", about, "text", w->text, "advice",
-                     w->advice);
+    return json_pack("{s:s, s:s, s:O, s:s, s:s, s:O*}", "status", status,
+                     "cause", cause, "about", about, "text", w->text, "advice",
+                     w->advice, "past", past);
 }
 
 static json_t *
-effect_message(enum outlook_kind kind, const struct effect *e)
+effect_message(const struct grouping *g, enum outlook_kind kind)
 {
+    const struct effect *e = &g->effects[kind];
     struct outlook_words w;
 
-    outlook_describe(kind, e->plugins, e->luns, &w);
-    return message(level_name(e->level), outlook_name(kind), e->luns, &w);
+    outlook_describe(kind, e->plugins, e->luns, g->stalled, &w);
+    return message(level_name(e->level), outlook_name(kind), e->luns, &w, NULL);
 }
 
 static json_t *
@@ -217,24 +227,33 @@ group_message(const json_t *group)
     field_print(w.text, sizeof w.text, "%s%s: %s%s", title(check), what, reason,
                 *reason && reason[strlen(reason) - 1] == '.' ? "" : ".");
     return message(field_text(check, "status"), field_text(check, "aspect"),
-                   about, &w);
+                   about, &w, json_object_get(check, "past"));
+}
+
+static void
+add_groups(struct grouping *g, enum level level, bool past, json_t *all)
+{
+    const char *key;
+    json_t *group;
+
+    json_object_foreach(g->groups, key, group) {
+        const json_t *check = json_object_get(group, "check");
+
+        if (field_is(check, "status", level_name(level)) &&
+            field_true(check, "past") == past)
+            note(g, json_array_append_new(all, group_message(group)));
+    }
 }
 
 static void
 add_messages(struct grouping *g, enum level level, json_t *all)
 {
-    const char *key;
-    json_t *group;
-
     for (enum outlook_kind k = 0; k < OUTLOOK_FINE; k++)
         if (json_array_size(g->effects[k].plugins) > 0 &&
             g->effects[k].level == level)
-            note(g,
-                 json_array_append_new(all, effect_message(k, &g->effects[k])));
-    json_object_foreach(g->groups, key, group)
-        if (field_is(json_object_get(group, "check"), "status",
-                     level_name(level)))
-            note(g, json_array_append_new(all, group_message(group)));
+            note(g, json_array_append_new(all, effect_message(g, k)));
+    add_groups(g, level, false, all);
+    add_groups(g, level, true, all);
 }
 
 static void
@@ -266,8 +285,12 @@ causes(const struct picture *p, const json_t *checks, const char *lun,
 {
     json_auto_t *kinds = json_object(), *down = json_object(),
                 *groups = json_object();
-    struct grouping g = {
-        .only = lun, .kinds = kinds, .down = down, .groups = groups};
+    json_auto_t *stalled = compare_stalled_hosts(p, now);
+    struct grouping g = {.only = lun,
+                         .stalled = stalled,
+                         .kinds = kinds,
+                         .down = down,
+                         .groups = groups};
     json_t *all = json_array();
 
     for (size_t k = 0; k < OUTLOOK_FINE; k++)

@@ -18,7 +18,7 @@
  *             "cause": an outlook_name(), or a check's aspect,
  *             "about": names of LUNs, or else of processes or files, in
  *                      natural order,
- *             "text", "advice" (may be "")}
+ *             "text", "advice" (may be ""), "past": true if its checks are}
  * errors:  NULL: out of memory
  */
 json_t *causes(const struct picture *p, const json_t *checks, const char *lun,

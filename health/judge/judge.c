@@ -9,8 +9,10 @@
 
 #include "common/config/config_show.h"
 #include "common/file/device_record.h"
+#include "health/judge/compare.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge_answer.h"
+#include "health/judge/judge_events.h"
 #include "health/judge/judge_setup.h"
 #include "health/judge/judge_vhost.h"
 
@@ -142,6 +144,7 @@ check_process(struct bench *b, const struct picture_source *s)
         judge_answer_proxy(b, s->answer);
     else
         judge_answer_plugin(b, s->answer);
+    judge_events_process(b, c.lun, s->answer);
 }
 
 /* Every host serves its peers. */
@@ -337,7 +340,9 @@ check_cert(struct bench *b, const struct cert *cert)
 json_t *
 judge(const struct picture *p, const struct moment *now)
 {
-    struct bench b = {.p = p, .now = now, .checks = json_array()};
+    json_auto_t *stalled = compare_stalled_hosts(p, now);
+    struct bench b = {
+        .p = p, .now = now, .checks = json_array(), .stalled = stalled};
 
     check_sockets(&b);
     for (size_t i = 0; i < p->nprocesses; i++)

@@ -7,13 +7,14 @@
 #include <stdbool.h>
 
 #include "common/level.h"
+#include "common/stall.h"
 #include "health/judge/picture.h"
 
-/* A held request is a stall of a VM; so long is more than a switch takes. */
-#define JUDGE_HELD_WARN_MS 1000
-#define JUDGE_HELD_FAIL_MS 5000
-/* What a Linux guest's SCSI disk forgives. */
-#define JUDGE_SLOW_WARN_MS 30000
+/* Lost paths that no failover has followed by then leave the LUN without a
+ * route. */
+#define JUDGE_STUCK_MS 1000
+/* A peer that has restarted is connected again sooner. */
+#define JUDGE_LINK_WARN_S 5
 /* After an error was returned to a VM.  QEMU pauses a VM at the first ENOSPC,
  * so the error must stay visible although no further one follows. */
 #define JUDGE_ERROR_FAIL_S 30
@@ -37,7 +38,8 @@
  *          where value, unit, reason, advice and since_s may be null; later:
  *          all works now, and something else would have to fail, or be started
  *          again, before somebody feels it; age_s is that of the answer it was
- *          read from.  A process that is silent has only
+ *          read from.  A check of events also has "past": true, and is for
+ *          later.  A process that is silent has only
  *          its "process" check.
  * errors:  NULL when there is no memory
  */
@@ -62,6 +64,7 @@ enum level judge_worst(const json_t *checks, const char *lun);
  *
  *   {"lun", "status", "state", "reason", "since_s", "peer", "source"}
  *
+ * status leaves out past checks: another host's drill waits for it to pass.
  * state is that of the plugin process that is worst off, or, when none runs,
  * what the proxy does for peers; "unknown" when that process is silent, "off"
  * when there is none.
@@ -80,6 +83,10 @@ const char *judge_lun_by_name(const struct config *c, const char *process);
 
 /* judge_verdict - the path state in a plugin's answer or a LUN of the proxy's. */
 const json_t *judge_verdict(const json_t *o);
+
+/* judge_stall_ms - the longest that a request of this plugin has now made no
+ * progress.  stall_level() judges it. */
+double judge_stall_ms(const json_t *plugin);
 
 /* judge_is_stuck - does this plugin's route stay on local paths that are lost?
  * It does when no peer is better off.  A failover that is about to begin does

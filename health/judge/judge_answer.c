@@ -4,7 +4,9 @@
 
 #include <sys/param.h>
 
+#include "health/judge/compare.h"
 #include "health/judge/fields.h"
+#include "health/judge/judge_events.h"
 #include "health/judge/judge_setup.h"
 #include "health/judge/judge_views.h"
 #include "health/judge/names.h"
@@ -27,6 +29,22 @@ warn_of(struct check *c, const char *reason, const char *advice)
 
 /* ---- what plugin and proxy have in common ------------------------------ */
 
+/* Only a plugin hears the peers, so the proxy borrows one of the same LUN. */
+static const char *
+advice_if_late(const struct bench *b, const char *lun, char *advice)
+{
+    for (size_t i = 0; i < b->p->nprocesses; i++) {
+        const struct picture_source *s = &b->p->processes[i];
+
+        if (field_is(s->answer, "lun", lun) &&
+            !picture_silent(s, PICTURE_SILENT_MS, b->now->ms))
+            return compare_advise_paths(s->answer, b->stalled, advice);
+    }
+    return "If other hosts report this too, check the array, and otherwise "
+           "this host's links: detourctl cluster";
+}
+
+/* returns: NULL if the paths are only late */
 static const char *
 advice_on_paths(const json_t *verdict, const json_t *paths)
 {
@@ -39,7 +57,7 @@ advice_on_paths(const json_t *verdict, const json_t *paths)
         return "Restore the missing paths. If they were removed on purpose: "
                "detourctl accept-paths";
     if (!field_find(paths, "state", "failed"))
-        return OUTLOOK_CHECK_LOAD;
+        return NULL;
     return "Restore the failed path before another one fails: detourctl paths";
 }
 
@@ -48,6 +66,7 @@ check_paths(struct bench *b, const char *lun, const json_t *status)
 {
     const json_t *verdict = json_object_get(status, "verdict");
     const json_t *paths = json_object_get(status, "paths");
+    char advice[COMPARE_ADVICE_MAX];
     struct check c = {
         .lun = lun,
         .aspect = "paths",
@@ -58,6 +77,8 @@ check_paths(struct bench *b, const char *lun, const json_t *status)
         .since_s = seconds(field_number(verdict, "since_s", -1)),
     };
 
+    if (c.level != LEVEL_PASS && !c.advice)
+        c.advice = advice_if_late(b, lun, advice);
     if (json_is_array(paths))
         c.value = json_integer((json_int_t)field_count(paths, "state", "good"));
     bench_add(b, &c);
@@ -104,19 +125,20 @@ check_probe(struct bench *b, const char *lun, const json_t *status)
         : field_number(probe, "stuck", 0) > 0 ? "a probe has timed out"
         : lost ? "no probe has succeeded since the paths were lost"
                : NULL;
+    char advice[COMPARE_ADVICE_MAX];
 
     if (probe)
-        bench_add(
-            b, &(struct check){
-                   .lun = lun,
-                   .aspect = "probe",
-                   .level = reason ? LEVEL_WARN : LEVEL_PASS,
-                   .value = field_value(probe, "us"),
-                   .unit = "us",
-                   .reason = reason,
-                   .advice = "Check the paths and the array: detourctl paths",
-                   .since_s = seconds(age),
-               });
+        bench_add(b,
+                  &(struct check){
+                      .lun = lun,
+                      .aspect = "probe",
+                      .level = reason ? LEVEL_WARN : LEVEL_PASS,
+                      .value = field_value(probe, "us"),
+                      .unit = "us",
+                      .reason = reason,
+                      .advice = reason ? advice_if_late(b, lun, advice) : NULL,
+                      .since_s = seconds(age),
+                  });
 }
 
 /* Without reservations, or on a LUN that is only read, no key is missed. */
@@ -246,6 +268,7 @@ check_lun_status(struct bench *b, const char *lun, const json_t *status,
     check_reservation(b, lun, status);
     check_orphans(b, lun, status);
     judge_setup_bypass(b, lun, status);
+    judge_events_paths(b, lun, status);
 }
 
 /* ---- a plugin ---------------------------------------------------------- */
@@ -263,7 +286,18 @@ judge_is_stuck(const json_t *plugin)
 
     return field_is(json_object_get(plugin, "route"), "phase", "local") &&
            field_is(verdict, "state", "lost") &&
-           field_number(verdict, "since_s", 0) * 1000 >= JUDGE_HELD_WARN_MS;
+           field_number(verdict, "since_s", 0) * 1000 >= JUDGE_STUCK_MS;
+}
+
+/* An older plugin reports only the ages of queued and sent requests. */
+double
+judge_stall_ms(const json_t *plugin)
+{
+    const json_t *q = json_object_get(plugin, "queue");
+
+    return field_number(q, "stall_ms",
+                        MAX(field_number(q, "oldest_held_ms", 0),
+                            field_number(q, "oldest_inflight_ms", 0)));
 }
 
 static enum level
@@ -318,27 +352,20 @@ check_route(struct bench *b, const char *lun, const json_t *plugin)
 }
 
 static void
-check_queue(struct bench *b, const char *lun, const json_t *q)
+check_queue(struct bench *b, const char *lun, const json_t *plugin)
 {
-    double held_ms = field_number(q, "oldest_held_ms", 0);
-    double inflight_ms = field_number(q, "oldest_inflight_ms", 0);
+    double stall_ms = judge_stall_ms(plugin);
     struct check c = {
         .lun = lun,
         .aspect = "queue",
-        .value = field_value(q, "held"),
+        .level = stall_level(stall_ms),
+        .value = field_value(json_object_get(plugin, "queue"), "held"),
         .unit = "requests",
+        .since_s = seconds(stall_ms > 0 ? stall_ms / 1000 : -1),
     };
-    double since_s = held_ms > 0 ? held_ms / 1000 : -1;
 
-    if (held_ms >= JUDGE_HELD_WARN_MS) {
-        c.level = held_ms >= JUDGE_HELD_FAIL_MS ? LEVEL_FAIL : LEVEL_WARN;
-        c.reason = "requests are queued until a route is available";
-    } else if (inflight_ms >= JUDGE_SLOW_WARN_MS) {
-        c.level = LEVEL_WARN;
+    if (c.level != LEVEL_PASS)
         c.reason = "a request has not completed";
-        since_s = inflight_ms / 1000;
-    }
-    c.since_s = seconds(since_s);
     bench_add(b, &c);
 }
 
@@ -379,6 +406,7 @@ check_errors(struct bench *b, const char *lun, const json_t *errors)
                      .reason = text,
                      .advice = w->advice,
                      .later = past,
+                     .past = past,
                  });
 }
 
@@ -445,6 +473,55 @@ check_peers(struct bench *b, const char *lun, const json_t *peers)
     bench_add(b, &c);
 }
 
+static bool
+is_connected(const json_t *links, const char *address)
+{
+    JSON_EACH(link, links)
+        if ((!address || field_is(link, "address", address)) &&
+            (field_is(link, "state", "parked") ||
+             field_is(link, "state", "live")))
+            return true;
+    return false;
+}
+
+/* returns: an address that is down although another one of the peer works */
+static const char *
+lost_address(const json_t *links)
+{
+    JSON_EACH(link, links)
+        if (field_number(link, "down_s", 0) >= JUDGE_LINK_WARN_S &&
+            !is_connected(links, field_text(link, "address")) &&
+            is_connected(links, NULL))
+            return field_text(link, "address");
+    return NULL;
+}
+
+static void
+check_links(struct bench *b, const char *lun, const json_t *peers)
+{
+    char text[NAMES_TEXT_MAX + 100], names[NAMES_TEXT_MAX];
+    json_auto_t *addresses = json_array();
+
+    JSON_EACH(peer, peers) {
+        const char *address = lost_address(json_object_get(peer, "links"));
+
+        if (address)
+            names_add(addresses, address);
+    }
+    if (json_array_size(addresses) == 0)
+        return;
+    field_print(text, sizeof text,
+                "no connection to %s, but another network reaches each peer",
+                names_print(addresses, names));
+    bench_add(b, &(struct check){.lun = lun,
+                                 .aspect = "links",
+                                 .level = LEVEL_WARN,
+                                 .reason = text,
+                                 .advice = "Restore that network before the "
+                                           "other one fails: detourctl peers",
+                                 .later = true});
+}
+
 static void
 check_saving(struct bench *b, const char *lun, const json_t *route)
 {
@@ -471,11 +548,12 @@ judge_answer_plugin(struct bench *b, const json_t *answer)
 
     check_route(b, lun, answer);
     check_saving(b, lun, json_object_get(answer, "route"));
-    check_queue(b, lun, json_object_get(answer, "queue"));
+    check_queue(b, lun, answer);
     check_errors(b, lun, json_object_get(answer, "errors"));
     check_listeners(b, lun, json_object_get(answer, "lost_sockets"));
     check_lun_status(b, lun, json_object_get(answer, "lun_status"), false);
     check_peers(b, lun, json_object_get(answer, "peers"));
+    check_links(b, lun, json_object_get(answer, "peers"));
     judge_views(b, lun, json_object_get(answer, "lun_status"),
                 json_object_get(answer, "peers"));
 }

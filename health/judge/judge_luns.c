@@ -148,7 +148,9 @@ judge_luns(const struct picture *p, const json_t *checks,
 
     JSON_EACH(check, checks) {
         name = field_text(check, "lun");
-        if (*name && json_array_append(field_list(of, name), check) < 0)
+        if (!*name || field_true(check, "past"))
+            continue;
+        if (json_array_append(field_list(of, name), check) < 0)
             return NULL;
     }
     luns = json_array();

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "common/link/export.h"
+#include "health/judge/compare.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
 #include "health/judge/names.h"
@@ -35,7 +36,7 @@ static const struct {
          "Cannot open {what} ({path_error}). I/O is stalled{stall}.",
          "Correct device in detour.conf, or bring the device online."},
     [OUTLOOK_HUNG] = {"hung", "I/O to {what} does not complete{stall}.{wait}",
-                      "Check the array and the SAN switches."},
+                      "{compared}"},
     [OUTLOOK_UNFENCED] =
         {"queued",
          "Writes to {what} are stalled{stall}: the target may still hold older "
@@ -46,7 +47,7 @@ static const struct {
     [OUTLOOK_QUEUED] = {"queued",
                         "I/O to {what} is stalled{stall} although local paths "
                         "work{reason}.{wait}",
-                        "{look}: detourctl status --long"},
+                        "{look}"},
     [OUTLOOK_PATHS_DOWN] =
         {"paths_down",
          "All paths down for {what}{down}. I/O is redirected through "
@@ -55,7 +56,7 @@ static const struct {
     [OUTLOOK_PATHS_SLOW] =
         {"paths_slow",
          "Slow paths to {what}. I/O is redirected through {peers} ({since}).",
-         OUTLOOK_CHECK_LOAD},
+         "{compared}"},
     [OUTLOOK_DAMPED] =
         {"damped",
          "Flap damping prevents failback of {what}. I/O is redirected through "
@@ -178,19 +179,31 @@ kind_of_redirect(const json_t *plugin, const json_t *route)
                : OUTLOOK_FAILBACK_DUE;
 }
 
+/* Do stalled requests wait for the storage, and not for detour?  On an open route,
+ * queued requests wait behind those that hang. */
+static bool
+is_hung(const json_t *plugin)
+{
+    const json_t *route = json_object_get(plugin, "route");
+    const json_t *queue = json_object_get(plugin, "queue");
+    bool is_open = (field_is(route, "phase", "local") ||
+                    field_is(route, "phase", "redirected")) &&
+                   !field_has(route, "unfenced");
+
+    return field_number(queue, "oldest_inflight_ms", 0) >= STALL_WARN_MS &&
+           (is_open || field_number(queue, "oldest_held_ms", 0) == 0);
+}
+
 enum outlook_kind
 outlook_kind(const json_t *plugin)
 {
     const json_t *route = json_object_get(plugin, "route");
-    const json_t *queue = json_object_get(plugin, "queue");
     const struct peers o = count_peers(plugin);
 
-    if (field_number(queue, "oldest_held_ms", 0) >= JUDGE_HELD_WARN_MS ||
-        field_is(route, "phase", "queueing") || judge_is_stuck(plugin))
+    if (field_is(route, "phase", "queueing") || judge_is_stuck(plugin))
         return kind_of_stall(plugin);
-    if (field_number(queue, "oldest_inflight_ms", 0) >=
-        (field_has(route, "wait") ? JUDGE_HELD_WARN_MS : JUDGE_SLOW_WARN_MS))
-        return OUTLOOK_HUNG;
+    if (judge_stall_ms(plugin) >= STALL_WARN_MS)
+        return is_hung(plugin) ? OUTLOOK_HUNG : kind_of_stall(plugin);
     if (field_is(route, "phase", "redirected"))
         return kind_of_redirect(plugin, route);
     return field_is(route, "phase", "local") && o.n > 0 && o.ready == 0
@@ -330,14 +343,19 @@ expiry(const json_t *plugins)
 /* An older plugin has no "wait".  If it is null, the route holds nothing up, and
  * requests wait only for other requests. */
 static const char *
-where_to_look(const json_t *wait)
+where_to_look(const json_t *wait, const char *compared)
 {
     if (json_is_null(wait))
         return "Requests wait behind slower ones, such as large trims or "
-               "zeroes. If this lasts, check the array's load";
+               "zeroes. If this lasts, check the array's load: detourctl "
+               "status --long";
     if (!wait || field_is(wait, "name", "old-writes"))
-        return "Look for hosts that must be fenced first";
-    return "If this lasts, check the paths and the peers";
+        return "Look for hosts that must be fenced first: detourctl status "
+               "--long";
+    if (field_true(wait, "safety"))
+        return "If this lasts, check the paths and the peers: detourctl status "
+               "--long";
+    return compared;
 }
 
 static void
@@ -347,7 +365,9 @@ add_wait(json_t *to, const json_t *route)
     const char *name = field_text(wait, "name");
     const char *detail = field_text(wait, "detail");
 
-    json_object_set_new(to, "look", json_string(where_to_look(wait)));
+    json_object_set_new(
+        to, "look",
+        json_string(where_to_look(wait, field_text(to, "compared"))));
     if (*detail || !wait)
         json_object_set_new(
             to, "reason",
@@ -365,11 +385,11 @@ facts(const json_t *plugins, const json_t *luns)
 {
     const json_t *first = json_array_get(plugins, 0);
     const json_t *path = never_reached(first);
-    double stall_ms =
-        largest(plugins, "queue", "oldest_held_ms",
-                largest(plugins, "queue", "oldest_inflight_ms", 0));
     char what[NAMES_TEXT_MAX];
+    double stall_ms = 0;
 
+    JSON_EACH(plugin, plugins)
+        stall_ms = MAX(stall_ms, judge_stall_ms(plugin));
     names_count(luns, "LUNs", what);
     return json_pack(
         "{s:o, s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:s, s:o, s:s, s:o}",
@@ -389,9 +409,10 @@ facts(const json_t *plugins, const json_t *luns)
 static void
 put_fact(FILE *f, const json_t *o, const char *key)
 {
-    char text[200];
+    bool is_advice = strcmp(key, "compared") == 0 || strcmp(key, "look") == 0;
+    char text[COMPARE_ADVICE_MAX];
 
-    field_print(text, sizeof text, "%s", field_text(o, key));
+    field_print(text, is_advice ? sizeof text : 200, "%s", field_text(o, key));
     fputs(text, f);
 }
 
@@ -409,14 +430,20 @@ fill(char *to, size_t room, const json_t *o, const char *message)
 
 void
 outlook_describe(enum outlook_kind kind, const json_t *plugins,
-                 const json_t *luns, struct outlook_words *w)
+                 const json_t *luns, const json_t *stalled,
+                 struct outlook_words *w)
 {
+    const json_t *first = json_array_get(plugins, 0);
     json_auto_t *o = facts(plugins, luns);
     char advice[sizeof w->advice];
 
-    json_object_set_new(o, "undrain",
-                        undrain_advice(json_array_get(plugins, 0)));
-    add_wait(o, json_object_get(json_array_get(plugins, 0), "route"));
+    if (kind == OUTLOOK_PATHS_SLOW)
+        compare_advise_paths(first, stalled, advice);
+    else
+        compare_advise_stall(first, stalled, advice);
+    json_object_set_new(o, "compared", json_string(advice));
+    json_object_set_new(o, "undrain", undrain_advice(first));
+    add_wait(o, json_object_get(first, "route"));
     fill(w->text, sizeof w->text, o, messages[kind].text);
     fill(advice, sizeof advice, o, messages[kind].advice);
     names_advise(advice, json_array_size(luns) > 1 ? field_text(o, "lun") : "",
@@ -424,7 +451,7 @@ outlook_describe(enum outlook_kind kind, const json_t *plugins,
 }
 
 bool
-outlook(const json_t *plugin, char *text, size_t len)
+outlook(const json_t *plugin, const json_t *stalled, char *text, size_t len)
 {
     enum outlook_kind kind = outlook_kind(plugin);
     struct outlook_words w;
@@ -435,7 +462,7 @@ outlook(const json_t *plugin, char *text, size_t len)
         return false;
     plugins = json_pack("[O]", plugin);
     luns = json_pack("[s]", field_text(plugin, "lun"));
-    outlook_describe(kind, plugins, luns, &w);
+    outlook_describe(kind, plugins, luns, stalled, &w);
     field_print(text, len, "%s %s", w.text, w.advice);
     return true;
 }

@@ -7,14 +7,12 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#define OUTLOOK_MAX 1100
+#define OUTLOOK_MAX 1300
 
-/* The advice for paths that are down, and for those that are slow. */
+/* The advice for paths that are down. */
 #define OUTLOOK_CHECK_PATHS                                                    \
     "Check this host's links, its mapping on the array, and that its "         \
     "initiator name is unique: detourctl paths"
-#define OUTLOOK_CHECK_LOAD                                                     \
-    "Check the load on the array and the SAN: detourctl paths"
 
 /* The worst first. */
 enum outlook_kind {
@@ -37,7 +35,7 @@ enum outlook_kind {
 /* For people; programs have the fields. */
 struct outlook_words {
     char text[800];   /* what happened, to what */
-    char advice[290]; /* what to do */
+    char advice[430]; /* what to do */
 };
 
 /* outlook_kind - classify a plugin's /status. */
@@ -47,15 +45,18 @@ enum outlook_kind outlook_kind(const json_t *plugin);
 const char *outlook_name(enum outlook_kind kind);
 
 /* outlook_describe - one message for plugins, an array of /status answers that
- * are all of this kind; luns are the names of the LUNs that it covers. */
+ * are all of this kind; luns are the names of the LUNs that it covers.
+ * stalled is as compare_stalled_hosts has it, or NULL. */
 void outlook_describe(enum outlook_kind kind, const json_t *plugins,
-                      const json_t *luns, struct outlook_words *w);
+                      const json_t *luns, const json_t *stalled,
+                      struct outlook_words *w);
 
 /* outlook - text and advice for one plugin; judge_vms() gives the severity.
  *
  * returns: false: there is nothing to report, and text is ""
  */
-bool outlook(const json_t *plugin, char *text, size_t len);
+bool outlook(const json_t *plugin, const json_t *stalled, char *text,
+             size_t len);
 
 /* outlook_has_paths - do the local paths of the plugin with this status work? */
 bool outlook_has_paths(const json_t *plugin);

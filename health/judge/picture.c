@@ -53,6 +53,7 @@ picture_fini(struct picture *p)
     json_decref(p->devices);
     json_decref(p->saved);
     json_decref(p->bypass);
+    json_decref(p->stalled_hosts);
     free(p->units);
     free(p->held);
     config_destroy(p->newest);
@@ -163,17 +164,6 @@ picture_processes(struct picture *p, char *const *paths, size_t n,
     return 0;
 }
 
-/* The longest that a request of a VM is waiting now. */
-static double
-stall_ms(const json_t *answer)
-{
-    const json_t *q = json_object_get(answer, "queue");
-    double held = field_number(q, "oldest_held_ms", 0);
-    double inflight = field_number(q, "oldest_inflight_ms", 0);
-
-    return held > inflight ? held : inflight;
-}
-
 void
 picture_heard(struct picture_source *s, json_t *answer, const char *error,
               uint64_t now_ms)
@@ -188,7 +178,7 @@ picture_heard(struct picture_source *s, json_t *answer, const char *error,
     s->answered_ms = now_ms;
     if (!json_object_get(answer, "queue"))
         return;
-    history_add(&s->stall_ms, stall_ms(answer), now_ms);
+    history_add(&s->stall_ms, judge_stall_ms(answer), now_ms);
     probe = json_object_get(json_object_get(answer, "lun_status"), "probe");
     if (field_has(probe, "us"))
         history_add(&s->probe_us, field_number(probe, "us", 0), now_ms);

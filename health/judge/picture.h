@@ -72,6 +72,8 @@ struct picture {
     size_t nhosts;
     json_t *devices;        /* as device_record_list has them; NULL: none */
     json_t *saved, *bypass; /* as in survey.h; NULL: none */
+    json_t
+        *stalled_hosts; /* compare.h's, from detour-health; NULL: see hosts */
     struct cert certs[CERTS_MAX];
     size_t ncerts;
     bool *held; /* as the LUNs in config: a process, or the kernel for one that

@@ -90,16 +90,18 @@ answers "a LUN that is not there" 3 'UNKNOWN - no such LUN there: vm7' \
     "${at[@]}" -l vm7
 
 VERDICT=degraded plugin h1 vm1 a redirected 5 0 'no path is left' '"h2"'
-soon "a detour warns, and tells why" 1 \
-    '^DETOUR WARNING - h1: vm1:route: through h2: no path is left \| ' \
+soon "a detour warns, and names the next step" 1 \
+    '^DETOUR WARNING - h1: I/O to vm1 is redirected through h2 .* Failback is due.* \| ' \
     "${at[@]}"
-is "what else is wrong follows" "$(sed -n 2p <<<"$out")" \
-    "WARNING: vm1:paths: because"
-answers "so does it for its LUN" 1 'vm1:route' "${at[@]}" -l vm1
-plugin h1 vm1 a redirected 61 0 'no path is left' '"h2"'
-soon "a long one is critical" 2 '^DETOUR CRITICAL - h1: vm1:route' "${at[@]}"
+is "what else is wrong follows" "$(sed -n '2s/\. .*//p' <<<"$out")" "WARNING: Path fault on vm1: because"
+answers "so does it for its LUN" 1 'h1: I/O to vm1 is redirected' "${at[@]}" -l vm1
+VERDICT=lost plugin h1 vm1 a redirected 61 0 'no path is left' '"h2"'
+soon "a long one is critical" 2 '^DETOUR CRITICAL - h1: All paths down.*detourctl paths' "${at[@]}"
+is "and one cause is one line" "$(wc -l <<<"$out")" 1
+plugin h1 vm1 a local 1 30000
+soon "so is a frozen VM" 2 '^DETOUR CRITICAL - h1: I/O to vm1 is stalled' "${at[@]}"
 plugin h1 vm1 a queueing 1 6000
-soon "so is to queue" 2 '^DETOUR CRITICAL - h1: vm1:' "${at[@]}"
+soon "so is to queue" 2 '^DETOUR CRITICAL - h1: I/O to vm1 is stalled .6' "${at[@]}"
 plugin h1 vm1 a local 1 900
 soon "a request that waits for less than a second is none" 0 "wait'=0.9s" \
     "${at[@]}"
@@ -109,15 +111,16 @@ answers "-c" 2 'CRITICAL - .*vm1: a request has waited' "${at[@]}" -w .2 -c .5
 answers "neither" 0 'OK - ' "${at[@]}" -w 1 -c 2
 
 evil="a|b=1\\n<b>'x\\u202e"
-plugin h1 vm1 a redirected 5 0 "$evil" '"h2"'
+plugin h1 vm1 a opening 5 0 "$evil" '"h2"'
 soon "a hostile text cannot pass for performance data" 1 'a\?b=1' "${at[@]}"
 is "nor for a line" "$(sed -n '1s/ | .*//p' <<<"$out")" \
-    "DETOUR WARNING - h1: vm1:route: through h2: a?b=1??b?'x?"
+    "DETOUR WARNING - h1: Route change for vm1: through h2: a?b=1??b?'x?."
 plugin h1 vm1 a local
 
 kill -STOP "${PIDS[h1/plugin-vm1-a]}"
-soon "a process that hangs" 2 'CRITICAL - h1: vm1:process: .*no answer' \
+soon "a process that hangs" 2 'CRITICAL - h1: No response from plugin-vm1-a: .*no answer' \
     "${at[@]}"
+answers "also for its LUN" 2 'No response from plugin-vm1-a' "${at[@]}" -l vm1
 kill -CONT "${PIDS[h1/plugin-vm1-a]}"
 soon "and comes round" 0 'OK' "${at[@]}"
 

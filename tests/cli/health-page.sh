@@ -80,6 +80,20 @@ check "no word of trouble" browse wait 1000 \
 browse value 'window.unchanged = true' >/dev/null
 pictures local
 
+incident() { # AGE-S DURATION-S WAIT-MS CAUSE
+    echo "{\"time\": $((EPOCHSECONDS - $1)), \"duration_s\": $2, \"longest_wait_ms\": $3, \"cause\": \"$4\"}"
+}
+INCIDENTS="$(incident 64800 8640 900 'no path is left'), $(incident 45 171 171000 '<b>late</b>')" \
+    plugin h2 vm1 a local 4000
+shows "another host's incidents are on its time line" 9000 \
+    '[...document.querySelectorAll("#incidents-h2 rect")].map(
+         e => e.getAttribute("class") + " " + Math.round(e.x.baseVal.valueInSpecifiedUnits)).join() ==
+     "wait-pass 25,wait-fail 99" && !document.querySelector("#incidents-h1 rect")'
+shows "with their causes as text" 1000 \
+    'document.querySelector("#incidents-h2 li").textContent.includes("<b>late</b>; longest wait 2 min 51 s")'
+shows "each path has its state" 1000 "$(marked .paths pass 'sdb good') && $(marked .paths pass 'sdc good')"
+pictures incidents
+
 plugin h1 vm1 a redirected 75 0 'no path is left' '"h2"'
 is "each host's page is a click away" "$(browse value \
     'document.querySelector(".matrix th:last-child a").href')" \

@@ -29,6 +29,7 @@ import asyncio
 import json
 import pathlib
 import sys
+import time
 
 top, net, port = pathlib.Path(sys.argv[1]), sys.argv[2], int(sys.argv[3])
 plugin = json.loads((top / "h1/plugin-vm1-a/status.json").read_text())
@@ -38,6 +39,8 @@ plugin["peers"] = [{**peer, "host": f"h{i}", "links": peer["links"] * 2,
                     "same_lun": "proven", "slow": False} for i in range(2, 33)]
 plugin["latency"] = [{**latency, "operation": f"op{i}",
                       "buckets": [[b, b] for b in range(16)]} for i in range(6)]
+plugin["incidents"] = [{"time": time.time() - 1000 * i, "duration_s": 9.5, "longest_wait_ms": 900,
+                        "cause": "path error: no working path"} for i in range(50, 0, -1)]
 proxy["luns"] = [{**proxy["luns"][0], "lun": f"vm{i}", "sessions": []} for i in range(1, 257)]
 
 
@@ -112,6 +115,9 @@ served() { get h1 "$1" && [[ $status == 200 ]]; }
 for path in /status /health /metrics /; do
     check "$path is served" within 30000 served $path
 done
+check "/metrics is compressed" get h1 /metrics --compressed
+at_most "to a tenth" "$(sed -n 's/^Content-Length: \([0-9]*\).*/\1/ip' "$dir/head")" \
+    $(($(wc -c <"$dir/body") / 10)) bytes
 folded() {
     served / && (($(grep -o -e '<section' -e '<td data-host' "$dir/body" | wc -l) == 3))
 }
@@ -123,9 +129,9 @@ limit_kb=$(($(sed -n 's/^MemoryMax=\(.*\)M$/\1/p' \
 if [[ ${SANITIZE-} ]]; then
     pass "memory # SKIP with a sanitizer"
 else
-    at_most "memory stays within the unit's limit" \
+    at_most "a quarter of the unit's memory limit is spare" \
         "$(awk '/^VmHWM/ { print $2 }' "/proc/${PIDS[h1/health]}/status")" \
-        "$limit_kb" kB
+        $((limit_kb * 3 / 4)) kB
 fi
 
 # ---- detourctl check ---------------------------------------------------------

@@ -196,9 +196,14 @@ in_time "after redirect_alarm it is a failure" "$PATIENCE_MS" h1 /health \
 is "with HTTP status" "$status" 503
 plugin h1 vm1 a queueing 1
 in_time "to queue is a failure" "$PATIENCE_MS" h1 /health '.status == "fail"'
-plugin h1 vm1 a local 1 1500
+plugin h1 vm1 a local 1 5500
 in_time "a request that is held is a warning" "$PATIENCE_MS" h1 /health \
     '.status == "warn" and .checks["vm1:queue"][0].status == "warn"'
+get h1 /metrics --compressed
+check "/metrics is compressed for a client that asks" grep -qi '^Content-Encoding: gzip' "$dir/head"
+check "and has the stall" grep -q '^detour_stall_seconds{.*} 5.5$' "$dir/body"
+get h1 /metrics
+check "another client gets plain text" grep -q '^detour_stall_seconds{.*} 5.5$' "$dir/body"
 plugin h1 vm1 a local
 proxy h1 drained
 in_time "a drained proxy is a warning" "$PATIENCE_MS" h1 /health \

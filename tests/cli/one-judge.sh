@@ -84,7 +84,9 @@ state "a detour that takes too long" fail 1 0
 plugin h1 vm1 a queueing 1 900
 state "nobody serves the LUN" fail 1 0
 plugin h1 vm1 a local 100 6000
-state "VMs wait although there is a route" fail 1 0
+state "VMs wait although there is a route" warn 1 0
+plugin h1 vm1 a local 100 30000
+state "for 30 s" fail 1 0
 VERDICT=degraded plugin h1 vm1 a local
 state "a path is missing" warn 1 0
 well
@@ -102,7 +104,7 @@ kill -CONT "${PIDS[h1/plugin-vm1-a]}"
 
 brief() { "$BUILD/detourctl" --config "$conf" --brief status; }
 VERDICT=degraded plugin h1 vm1 a local
-check "without a failed path, none is to be restored" grep -q 'Check the load' <(brief)
+check "without a failed path, none is to be restored" grep -q 'peers are prompt' <(brief)
 change plugin-vm1-a '.lun_status.paths[0].state = "failed"'
 check "with one, it is" grep -q 'Restore the failed path' <(brief)
 VERDICT=lost plugin h1 vm1 a redirected 5 0 cut '"h2"'

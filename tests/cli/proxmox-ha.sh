@@ -76,6 +76,8 @@ outage
 is "a short redirection evacuates nothing" "$(after 200)" ""
 routed n1 queueing no_route
 is "nor does a stall" "$(after 300)" ""
+outage && routed n1 redirected hung warn
+is "nor a redirection while the array is overloaded" "$(after 300)" ""
 outage && routed n3 redirected
 is "nor one of three nodes with paths" "$(after 300)" ""
 check "which the cluster log explains" grep 'needs 2 other nodes .* finds 1' /run/cluster-log
@@ -85,7 +87,7 @@ outage && manager n3
 is "a node in maintenance does not count" "$(after 300)" ""
 manager '' ct:200
 is "no container is restarted" "$(after 300)" ""
-manager ''
+manager '' && routed n2 local hung warn && routed n3 local stalls warn
 is "a long redirection does" "$(after 300)" "enable n1"
 is "once" "$(after 300)" ""
 manager 'n1 n3'

@@ -49,13 +49,15 @@ says() {
     mv "$dir/$1/$2/status.json.new" "$dir/$1/$2/status.json"
 }
 
-# PEER_STATE, VERDICT and FENCES_FAILED change what plugin and proxy say.
+# INCIDENTS, PEER_STATE, VERDICT and FENCES_FAILED change what plugin and proxy say.
 # plugin HOST LUN CLIENT PHASE [SINCE [HELD_MS [REASON [PEER]]]]
 plugin() {
     says "$1" "plugin-$2-$3" "$(
         cat <<END
 {"process": "plugin", "pid": 1, "version": "$version", "host": "$1", "lun": "$2",
- "client": "$3", "uptime_s": 90000.5,
+ "client": "$3", "uptime_s": 90000.5, "incidents": [${INCIDENTS-}],
+ "restarts": {"total": 0, "hour": 0, "age_s": null},
+ "stalls": {"count": 0, "long": 0, "time_ms": {"total": 0, "hour": 0, "age_s": null}},
  "route": {"phase": "$4", "since_s": ${5:-3.2}, "reason": "${7:-a reason}",
            "peer": ${8:-null}, "generation": 5, "manual": false,
            "latched": false, "hour_switches": 2,

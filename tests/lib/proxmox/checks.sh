@@ -15,11 +15,11 @@ pve_program detourctl '
     while [[ $* == *--wait* && $(</run/gone) == 1 ]]; do sleep 0.05; done
     exit "$(</run/gone)"'
 
-# routed NODE PHASE [CAUSE] - what detourctl status says there.
+# routed NODE PHASE [CAUSE [STATUS]] - what detourctl status says there.
 routed() {
-    printf '{"causes": [{"cause": "%s", "about": ["vmstore"]}, {"cause": "no_route", "about": ["other"]}],
+    printf '{"causes": [{"cause": "%s", "status": "%s", "about": ["vmstore"]}, {"cause": "no_route", "about": ["other"]}],
         "processes": [{"answer": null}, {"answer": {"lun": "vmstore", "route": {"phase": "%s"}}}]}' \
-        "${3-probe}" "$2" >"/run/status-$1"
+        "${3-probe}" "${4-fail}" "$2" >"/run/status-$1"
 }
 routed n1 local
 

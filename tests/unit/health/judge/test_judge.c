@@ -129,11 +129,16 @@ test_judge_queue(void **state)
     static const struct {
         const char *queue, *status;
     } cases[] = {
-        {"{'held': 9, 'oldest_held_ms': 999}", "pass"},
-        {"{'held': 1, 'oldest_held_ms': 1000}", "warn"},
-        {"{'held': 1, 'oldest_held_ms': 5000}", "fail"},
-        {"{'held': 0, 'oldest_inflight_ms': 29999}", "pass"},
-        {"{'held': 0, 'oldest_inflight_ms': 30000}", "warn"},
+        {"{'stall_ms': 4999, 'oldest_held_ms': 90000}", "pass"},
+        {"{'stall_ms': 5000}", "warn"},
+        {"{'stall_ms': 29999}", "warn"},
+        {"{'stall_ms': 30000}", "fail"},
+        /* an older plugin */
+        {"{'held': 9, 'oldest_held_ms': 4999}", "pass"},
+        {"{'held': 1, 'oldest_held_ms': 5000}", "warn"},
+        {"{'held': 1, 'oldest_held_ms': 30000}", "fail"},
+        {"{'held': 0, 'oldest_inflight_ms': 5000}", "warn"},
+        {"{'held': 0, 'oldest_inflight_ms': 30000}", "fail"},
     };
 
     (void)state;

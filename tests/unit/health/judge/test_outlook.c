@@ -16,6 +16,9 @@
 #define READY "'peers': [{'host': 'b', 'state': 'ready'}]"
 #define BLIND                                                                  \
     "{'host': 'b', 'state': 'not ready', 'reason': 'not serving: no path'}"
+#define PROMPT                                                                 \
+    "The peers are prompt, so check this host: its cables, optics and switch " \
+    "ports, the SAN's MTU, iscsid, multipathd and its own load."
 #define GONE "{'host': 'c', 'state': 'not ready', 'reason': 'not connected'}"
 
 static void
@@ -30,7 +33,7 @@ expect(const char *fields, const char *sentence)
             *p = '"';
     plugin = json_loads(json, 0, NULL);
     assert_non_null(plugin);
-    assert_int_equal(outlook(plugin, text, sizeof text), *sentence != 0);
+    assert_int_equal(outlook(plugin, NULL, text, sizeof text), *sentence != 0);
     assert_string_equal(text, sentence);
     json_decref(plugin);
 }
@@ -75,8 +78,8 @@ test_outlook_of_vms_that_wait(void **state)
            "If this lasts, check the array's load: detourctl status --long");
     expect("'route': {'phase': 'local'}, 'queue': {'oldest_inflight_ms': "
            "35000}, " READY ", " GOOD,
-           "I/O to vmstore does not complete (35 s). Check the array and the "
-           "SAN switches.");
+           "I/O to vmstore does not complete (35 s). " PROMPT
+           " To use a peer meanwhile: detourctl redirect vmstore");
 }
 
 static void
@@ -105,20 +108,19 @@ test_outlook_of_vms_that_run(void **state)
            "No failover for vmstore: no peer is ready (c: not connected). I/O "
            "stalls if the local paths fail. Check the peers' proxies and the "
            "network: detourctl peers");
-    expect(
-        "'route': {'phase': 'redirected', 'peer': 'b', 'since_s': 5}, " READY
-        ", 'lun_status': {'verdict': {'state': 'lost', 'since_s': 190}}",
-        "All paths down for vmstore (3 min). I/O is redirected through b. "
-        "Check this host's links, its mapping on the array, and that its "
-        "initiator name is unique: detourctl paths");
+    expect("'route': {'phase': 'redirected', 'peer': 'b', 'since_s': 5}, " READY
+           ", 'lun_status': {'verdict': {'state': 'lost', 'since_s': 190}}",
+           "All paths down for vmstore (3 min). I/O is redirected through b. "
+           "Check this host's links, its mapping on the array, and that its "
+           "initiator name is unique: detourctl paths");
     expect("'route': {'phase': 'redirected', 'peer': 'b', 'since_s': 5, "
            "'manual': true}, " READY ", " GOOD,
            "I/O to vmstore is redirected manually through b (5.0 s). To fail "
            "back: detourctl return vmstore");
-    expect("'route': {'phase': 'redirected', 'peer': 'b', 'since_s': 5}, " READY
-           ", 'lun_status': {'verdict': {'state': 'slow'}}",
-           "Slow paths to vmstore. I/O is redirected through b (5.0 s). Check "
-           "the load on the array and the SAN: detourctl paths");
+    expect(
+        "'route': {'phase': 'redirected', 'peer': 'b', 'since_s': 5}, " READY
+        ", 'lun_status': {'verdict': {'state': 'slow'}}",
+        "Slow paths to vmstore. I/O is redirected through b (5.0 s). " PROMPT);
 }
 
 static void
