@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* One run from start to end: recovery must end, and status must be true. */
+/* One run from start to end: recovery must end, and status must then pass. */
 #include <unistd.h>
 
 #include "tests/sim/judge/judge.h"
@@ -12,18 +12,8 @@
 #define STORY_LIMIT    (1200 * SECOND)
 #define QUIET          (3 * SECOND)
 
-/* After so long, status must not pass. */
-#define FROZEN      (35 * SECOND)
-#define PATH_DOWN   (6 * SECOND)
-#define ASK_EVERY_S 30
-
-/* A plugin that has not run knows nothing of that time. */
-#define PLUGIN_AWAY                                                            \
-    (HOST_FAULTS & ~(PROXY_FAULTS | BIT(SLOW_DISK) | BIT(BAD_DISK)))
-
 struct result *result;
 uint64_t judge_ignores;
-static uint64_t blame_load; /* the hosts whose last status did */
 
 /* NULL unless coverage is measured. */
 __attribute__((weak)) void __gcov_dump(void);
@@ -76,8 +66,8 @@ allow(enum allowance a)
     return a != NOT_ALLOWED;
 }
 
-static bool
-has_waited(const struct host *h, uint64_t time)
+bool
+judge_has_waited(const struct host *h, uint64_t time)
 {
     EACH_VM(v) {
         EACH_REQUEST(r, v) {
@@ -87,38 +77,6 @@ has_waited(const struct host *h, uint64_t time)
         }
     }
     return false;
-}
-
-/* returns: what status must report, or NULL */
-static const char *
-trouble_of(struct host *h)
-{
-    EACH_PATH(p, h) {
-        if (p->state == PATH_OFFLINE)
-            return "a path is down";
-    }
-    return has_waited(h, FROZEN) &&
-                   !story_count(PLUGIN_AWAY, h->bit, now - FROZEN)
-               ? "a VM is frozen"
-               : NULL;
-}
-
-static void *
-watch_status(void *host)
-{
-    struct host *h = host;
-
-    for (unsigned troubled_s = 0;; sleep_for(SECOND)) {
-        troubled_s =
-            trouble_of(h) && !story_count(PLUGIN_AWAY, h->bit, now - SECOND)
-                ? troubled_s + 1
-                : 0;
-        if (troubled_s % ASK_EVERY_S == PATH_DOWN / SECOND &&
-            detourctl(h, "status") == 0 && trouble_of(h))
-            judge_object(FALSE_STATUS, "status passes on %s, but %s", h->name,
-                         trouble_of(h));
-    }
-    return NULL;
 }
 
 static const char *
@@ -162,7 +120,7 @@ unrest_of(struct host *h)
 static const char *
 waiting_of(struct host *h)
 {
-    return has_waited(h, 200 * MS) ? "a request waits" : NULL;
+    return judge_has_waited(h, 200 * MS) ? "a request waits" : NULL;
 }
 
 static bool
@@ -181,24 +139,12 @@ no_host_has(const char *(*symptom_of)(struct host *), bool must)
     return true;
 }
 
-void
-judge_advice(const char *line, size_t len)
-{
-    static const char advice[] = "check the array's load";
-
-    if (memmem(line, len, advice, strlen(advice)))
-        blame_load |= current->host->bit;
-}
-
-/* While its VMs wipe, a host's status may blame the load instead. */
 static bool
 status_passes(bool must)
 {
     EACH_HOST(h) {
-        blame_load &= ~h->bit;
         if (site.misnumbered ||
-            detourctl(h, must ? "status --long" : "status") == 0 ||
-            (site.load == LOAD_ZEROES && (blame_load & h->bit)))
+            judge_status_passes(h, must ? "status --long" : "status"))
             continue;
         if (must)
             judge_fail(FALSE_STATUS, "status does not pass on %s", h->name);
@@ -253,7 +199,7 @@ judge_run(void *unused UNUSED)
         EACH_PLUGIN(s, h) {
             vm_start(volume++, s);
         }
-        spawn(&world, watch_status, h);
+        spawn(&world, judge_watch_status, h);
     }
     sleep_for(SECOND);
     *result = (struct result){0};

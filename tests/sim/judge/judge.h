@@ -33,6 +33,7 @@ extern struct result {
     unsigned linux_resets; /* those of them that its error handler sent */
     unsigned reconnects;   /* connections that detour has closed */
     bool stale[LUNS];      /* an old write could land, whether allowed or not */
+    unsigned alarms; /* how often status has not passed before any fault */
     unsigned pr_out, pr_in, commands, requests;
     uint64_t allowances; /* a set */
 } * result;
@@ -48,6 +49,23 @@ extern uint64_t judge_ignores;
 
 /* allow - note that an allowance was used; false for NOT_ALLOWED. */
 bool allow(enum allowance a);
+
+/* judge_has_waited - is any request of the host's VMs older than time? */
+bool judge_has_waited(const struct host *h, uint64_t time);
+
+/* ---- status.c ---- */
+
+/* judge_watch_status - a thread that compares the host's status with its VMs. */
+void *judge_watch_status(void *host);
+
+/* judge_status_passes - run this command.  While VMs wipe, it may also report a
+ * request that has really waited behind a zero. */
+bool judge_status_passes(struct host *h, const char *command);
+
+/* judge_advice - detourctl prints a line, also as a quiet process.
+ * judge_piece - a kernel has completed a write, which may be of a trim or zero. */
+void judge_advice(const char *line, size_t len);
+void judge_piece(const struct stamp *s);
 
 /* ---- stale.c ---- */
 
@@ -103,10 +121,8 @@ uint64_t judge_last(const struct host *h, unsigned lun, enum event_kind e);
 /* judge_count - how often this set of hosts has had the event. */
 unsigned judge_count(uint64_t among, unsigned lun, enum event_kind e);
 
-/* judge_output - detourctl prints a line.
- * judge_advice - the same, also for a quiet process. */
+/* judge_output - detourctl prints a line. */
 void judge_output(const char *line, size_t len);
-void judge_advice(const char *line, size_t len);
 
 void judge_command(const struct command *c);
 void judge_key(struct host *h, unsigned lun, uint64_t key);

@@ -33,8 +33,10 @@ judge_returned(struct host *h, const struct command *c, int error)
     }
     if (c->op != OP_WRITE)
         return;
-    if (!error)
+    if (!error) {
         judge_note(h, c->lun, WROTE);
+        judge_piece(&c->stamp);
+    }
     TAILQ_FOREACH(t, &tasks, entry)
         if (t->command.id == c->id && !t->ended) {
             trace("a write returns (%s), but the array holds its copy from %s",

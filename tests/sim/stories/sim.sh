@@ -30,8 +30,10 @@ check "five LUNs share a controller's tags" \
     holds 'wait >= 0.4 && wait < 0.5 && excess < 0.1' transport=nvme luns=5 slow_ms=50 story=burst:1%1
 check "many hosts that zero large ranges are not stuck" \
     holds 'failovers == 0' hosts=16 plugins=2 load=zeroes io_us=8000 story=calm+1
-check "status blames the load for requests behind zeroes" \
+check "status may warn of requests that wait behind zeroes" \
     holds 'wait > 1' hosts=2 plugins=3 depth=32 think_ms=20 load=zeroes story=calm+10
+check "ordinary load raises no alarm" holds 'alarms == 0' load=pages depth=32 think_ms=20 story=calm+15
+check "nor do long zeroes that make progress" holds 'alarms == 0' load=zeroes story=calm+30
 check "a request that never completes counts as a wait" \
     holds 'h[1] > 9 && h[1] < 10.1' story='stall+12 reboot:1@10+5'
 check "since_ms= leaves out earlier waiting" \
