@@ -8,16 +8,30 @@ route:
   # Longer than the delays between the alerts of one outage, so that the
   # inhibitions below apply to the first notification.
   group_wait: 35s
+  routes:
+    # It has waited for 30 s already.
+    - matchers: [alertname = DetourRequestUnanswered]
+      group_wait: 10s
 
-# An alert that only follows from another one is not sent.
+# An alert that has the same cause as another one is not sent.  Only a critical
+# alert hides a critical one.
 inhibit_rules:
   - source_matchers: [alertname = DetourPathsLost]
     target_matchers: [alertname = DetourRedirected]
     equal: [instance, lun]
-  - source_matchers: [alertname = DetourQueueing]
-    target_matchers:
-      - alertname =~ DetourPathsLost|DetourRequestsWait|DetourNoRedundancy
+  - source_matchers: [alertname = DetourPathUnstable]
+    target_matchers: [alertname = DetourPathsDegraded]
     equal: [instance, lun]
+  - source_matchers: [alertname = DetourRecentStalls]
+    target_matchers: [alertname = DetourRequestsWait]
+    equal: [instance, lun]
+  - source_matchers: [alertname =~ DetourQueueing|DetourRequestUnanswered]
+    target_matchers:
+      - alertname =~ Detour(Paths(Lost|Degraded|Slow)|RequestsWait|RecentStalls|NoRedundancy|Orphans)
+    equal: [instance, lun]
+  - source_matchers: [alertname = DetourRequestUnanswered]
+    target_matchers: [alertname = DetourQueueing]
+    equal: [instance, process]
 
 receivers:
   - name: storage
@@ -34,7 +48,7 @@ receivers:
         # By the length of the LUN's final number: lun2 comes before lun10.
         text: |-
           {{ (index .Alerts 0).Annotations.description }}
-          {{ .CommonAnnotations.runbook_url }}
+          Runbook: {{ .CommonAnnotations.runbook_url }}
           {{ range $end := stringSlice `(^|\D)\d?$` `(^|\D)\d\d$` `\d{3}$` }}
           {{- range $.Alerts }}{{ if match $end .Labels.lun }}
           {{ .Annotations.summary }}

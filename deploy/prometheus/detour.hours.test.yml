@@ -35,7 +35,7 @@ tests:
       - series: 'detour_queue_oldest_wait_seconds{job="detour",instance="h1",process="p",lun="v",client="a"}'
         values: "0 1 2 3 4 4.9 0x840"
       - series: 'detour_inflight_oldest_seconds{job="detour",instance="h1",process="p",lun="v",client="a"}'
-        values: "0 29x840"
+        values: "0 4.9x840"
       - series: 'detour_peer_ready{job="detour",instance="h1",process="p",lun="v",client="a",peer="h2"}'
         values: "1x840"
       - series: 'detour_peer_ready{job="detour",instance="h1",process="p",lun="v",client="a",peer="h3"}'
@@ -108,7 +108,7 @@ tests:
               cause: The route is flapping
               summary: "The route is flapping for v on h1"
               description: "More than 4 failovers within an hour. Each one stalls I/O briefly. Run `detourctl redirect` for each LUN until the paths are fixed."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourflapping
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourflapping
       - {alertname: DetourFlapping, eval_time: 160m, exp_alerts: []}
 
   - name: a map that queues, and one that does for a moment only
@@ -126,7 +126,7 @@ tests:
               cause: Multipath queues I/O
               summary: "Multipath queues I/O for v on h1"
               description: "With all paths down, I/O would wait in the kernel and delay the failover. Set no_path_retry fail in multipath.conf."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourmapqueues
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourmapqueues
       - {alertname: DetourMapQueues, eval_time: 9m, exp_alerts: []}
 
   # a test's time begins in 1970: 14 days, and 2, end half an hour later
@@ -145,7 +145,7 @@ tests:
             exp_annotations:
               summary: "cert expires soon on h2"
               description: "It expires in 2.0 days. Renew the certificate or CRL."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourcertificateendssoon
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourcertificateendssoon
       - alertname: DetourCertificateEndsSoon
         eval_time: 31m
         exp_alerts:
@@ -153,12 +153,12 @@ tests:
             exp_annotations:
               summary: "cert expires soon on h2"
               description: "It expires in 2.0 days. Renew the certificate or CRL."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourcertificateendssoon
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourcertificateendssoon
           - exp_labels: {severity: warning, job: detour, instance: h1, certificate: crl}
             exp_annotations:
               summary: "crl expires soon on h1"
               description: "It expires in 14.0 days. Renew the certificate or CRL."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourcertificateendssoon
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourcertificateendssoon
       - {alertname: DetourCertificateEnds, eval_time: 29m, exp_alerts: []}
       - alertname: DetourCertificateEnds
         eval_time: 31m
@@ -167,7 +167,7 @@ tests:
             exp_annotations:
               summary: "cert is about to expire on h2"
               description: "It expires in 2.0 days. New peer connections then fail, and so does failover. Renew it now."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourcertificateends
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourcertificateends
       - {alertname: DetourCertificateEndsSoon, eval_time: 46m, exp_alerts: []}
       - {alertname: DetourCertificateEnds, eval_time: 46m, exp_alerts: []}
 
@@ -185,7 +185,7 @@ tests:
             exp_annotations:
               summary: "The proxy on h1 rejects TLS connections"
               description: "A client keeps connecting without a valid certificate. The proxy's log has its address and the reason."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourtlserrors
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourtlserrors
       - {alertname: DetourTLSErrors, eval_time: 50m, exp_alerts: []}
 
   - name: a short-lived CRL is reported only near its end
@@ -218,7 +218,7 @@ tests:
               cause: No reservation
               summary: "No reservation for v on h1"
               description: "Failover cannot fence, so it waits for writes in flight. `detourctl status` on the host names the hosts that have not registered."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detournotreserved
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detournotreserved
       - {alertname: DetourDeviceDisconnected, eval_time: 0m, exp_alerts: []}
       - alertname: DetourDeviceDisconnected
         eval_time: 1m
@@ -227,7 +227,7 @@ tests:
             exp_annotations:
               summary: "/dev/detour/v is disconnected on h1"
               description: "Its users get I/O errors until they close it. Run `detourctl status` on the host."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourdevicedisconnected
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourdevicedisconnected
 
   - name: one failed HBA raises one kind of alert
     interval: 1m

@@ -6,13 +6,15 @@
 # The alerts of one cause share their name, instance, and the annotations cause
 # and description.  alertmanager.yml joins them into one notification.
 #
-# The job is called "detour", as in scrape.yml.
+# The job is called "detour", and the label instance is the host's name, as in
+# scrape.yml.
 #
-# The address in each runbook_url is a placeholder.  Point it to your copy of the
-# manual, whose page docs/monitoring.md has the runbook.
+# Each runbook_url names the manual as it is installed on the hosts.
 
 groups:
   - name: detour
+    # The delays of alertmanager.yml rely on this.  The default is a minute.
+    interval: 5s
     rules:
       # ---- alerts about LUNs -----------------------------------------------
       - alert: DetourRedirected
@@ -25,7 +27,7 @@ groups:
           description: >-
             The I/O goes through a peer. Latency is higher, and the VMs depend
             on that peer. Run `detourctl status` on the host for the cause.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourredirected
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourredirected
 
       - alert: DetourRedirectedTooLong
         expr: >-
@@ -40,7 +42,7 @@ groups:
           description: >-
             I/O has been redirected for longer than redirect_alarm. Restore the
             host's paths. After a manual redirect, run `detourctl return` for each LUN.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourredirectedtoolong
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourredirectedtoolong
 
       # A route stays on lost paths while no peer is better off.
       - alert: DetourQueueing
@@ -58,33 +60,70 @@ groups:
           description: >-
             Neither the local paths nor a peer can reach the LUNs. VMs hang
             until one of them recovers. Run `detourctl status` on the host.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourqueueing
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourqueueing
 
-      # In any state, so that it covers a failover that keeps being retried.
+      # This and the next one: hosts before 0.6.0 have only the other two metrics.
       - alert: DetourRequestsWait
-        expr: detour_queue_oldest_wait_seconds >= 5
-        labels: {severity: critical}
-        annotations:
-          cause: Requests are queued
-          summary: >-
-            Requests are queued for {{ $labels.lun }} on {{ $labels.instance }}
-          description: >-
-            A request has waited at least 5 s for a route. Run `detourctl
-            status` on the host.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourrequestswait
-
-      - alert: DetourRequestUnanswered
-        expr: detour_inflight_oldest_seconds >= 30
+        expr: >-
+          (detour_stall_seconds or
+          detour_inflight_oldest_seconds > detour_queue_oldest_wait_seconds or
+          detour_queue_oldest_wait_seconds) >= 5
         labels: {severity: warning}
         annotations:
-          cause: Requests do not complete
+          cause: Requests wait
           summary: >-
-            Requests do not complete for {{ $labels.lun }} on
-            {{ $labels.instance }}
+            Requests wait for {{ $labels.lun }} on {{ $labels.instance }}
           description: >-
-            A request has been in flight for at least 30 s, when guests begin to
-            time out. Check the array and the SAN.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourrequestunanswered
+            A VM's request has made no progress for 5 s. Run `detourctl status`
+            on the host for the cause and the next step.
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourrequestswait
+
+      # The counter keeps it firing until it is sent, also after a stall that
+      # has ended between two scrapes.
+      - alert: DetourRequestUnanswered
+        expr: >-
+          (detour_stall_seconds or
+          detour_queue_oldest_wait_seconds > detour_inflight_oldest_seconds or
+          detour_inflight_oldest_seconds) >= 30 or
+          increase(detour_long_stalls_total[1m]) > 0
+        labels: {severity: critical}
+        annotations:
+          cause: VMs are frozen
+          summary: >-
+            VMs are frozen for {{ $labels.lun }} on {{ $labels.instance }}
+          description: >-
+            A VM's request has made no progress for 30 s, when guests begin to
+            time out. Run `detourctl status` on the host for the cause and the
+            next step.
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourrequestunanswered
+
+      # Not after a stall that was critical: the fault lasts 15 minutes.
+      - alert: DetourRecentStalls
+        expr: >-
+          max by (job, instance, lun) (detour_fault{aspect="stalls"}) unless on
+          (job, instance, lun)
+          max_over_time(ALERTS{alertname="DetourRequestUnanswered"}[16m])
+        labels: {severity: warning}
+        annotations:
+          cause: Recent stalls
+          summary: >-
+            Recent stalls for {{ $labels.lun }} on {{ $labels.instance }}
+          description: >-
+            VMs have waited for at least 20 s within an hour. Run `detourctl
+            status` on the host for the incidents.
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourrecentstalls
+
+      - alert: DetourPathUnstable
+        expr: max by (job, instance, lun) (detour_fault{aspect="path_failures"})
+        labels: {severity: warning}
+        annotations:
+          cause: Unstable path
+          summary: >-
+            Unstable path for {{ $labels.lun }} on {{ $labels.instance }}
+          description: >-
+            A path has failed at least three times within an hour. `detourctl
+            paths` on the host names it. Check its cable, optics and switch port.
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourpathunstable
 
       - alert: DetourRequestErrors
         expr: max by (job, instance, lun) (detour_fault{aspect="errors"})
@@ -96,7 +135,7 @@ groups:
           description: >-
             A VM got an error within the last 15 minutes, and may be paused. Run
             `detourctl status` on the host for the cause.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourrequesterrors
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourrequesterrors
 
       - alert: DetourSocketMissing
         expr: max by (job, instance, lun) (detour_fault{aspect="listeners"})
@@ -109,22 +148,7 @@ groups:
           description: >-
             The file of a plugin's socket was removed, so no VM can connect.
             Restart the plugin's unit.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detoursocketmissing
-
-      - alert: DetourFlapping
-        expr: >-
-          sum without (state, cause)
-          (increase(detour_route_changes_total{state="redirected"}[1h])) > 4
-        labels: {severity: warning}
-        annotations:
-          cause: The route is flapping
-          summary: >-
-            The route is flapping for {{ $labels.lun }} on
-            {{ $labels.instance }}
-          description: >-
-            More than 4 failovers within an hour. Each one stalls I/O briefly.
-            Run `detourctl redirect` for each LUN until the paths are fixed.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourflapping
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detoursocketmissing
 
       - alert: DetourLatched
         expr: detour_route_latched == 1
@@ -137,7 +161,7 @@ groups:
           description: >-
             Fix the host's paths, then run `detourctl return` for each LUN. Failback is
             automatic once the paths have been stable for an hour.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourlatched
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourlatched
 
       - alert: DetourNoRedundancy
         expr: >-
@@ -150,7 +174,7 @@ groups:
           description: >-
             No peer is ready. I/O stalls if the local paths fail. Run `detourctl
             peers` on the host.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detournoredundancy
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detournoredundancy
 
       - alert: DetourPathsDegraded
         expr: >-
@@ -165,7 +189,7 @@ groups:
           description: >-
             A path has failed, or a probe has timed out. Run `detourctl paths`
             on the host.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourpathsdegraded
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourpathsdegraded
 
       - alert: DetourPathsSlow
         expr: >-
@@ -179,7 +203,7 @@ groups:
             Probes take far longer than in the previous hour. If other hosts are
             not slow, migrate the VMs, run `detourctl redirect` for each LUN, or set
             redirect_when_slow.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourpathsslow
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourpathsslow
 
       - alert: DetourPathsLost
         expr: >-
@@ -193,7 +217,7 @@ groups:
           description: >-
             Check the host's links, its mapping on the array and its initiator name: `detourctl paths`.
             DetourQueueing fires as well if VMs are stalled.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourpathslost
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourpathslost
 
       - alert: DetourFenceFailed
         expr: increase(detour_proxy_fences_total{result="failed"}[15m]) > 0
@@ -205,7 +229,7 @@ groups:
           description: >-
             The proxy could not fence a peer, so that peer's failover is
             blocked. The proxy's log has the array's response.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourfencefailed
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourfencefailed
 
       # This and the next one are expected while all paths are down.
       - alert: DetourStartBlocked
@@ -218,7 +242,7 @@ groups:
           description: >-
             A failed host's writes may still be in flight. Run
             `detourctl gone --any` on the host.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourstartblocked
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourstartblocked
 
       - alert: DetourFenced
         expr: >-
@@ -235,7 +259,7 @@ groups:
             The host's key was preempted, and the host has not registered again
             although it has working paths. Check the logs of its plugins and
             proxy.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourfenced
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourfenced
 
       - alert: DetourOrphans
         expr: >-
@@ -252,7 +276,7 @@ groups:
             Timed-out writes may still reach the LUN. Overlapping writes block
             until they complete or are fenced. Run `detourctl status --long` on
             the host.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourorphans
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourorphans
 
       - alert: DetourNotReserved
         expr: >-
@@ -267,7 +291,7 @@ groups:
           description: >-
             Failover cannot fence, so it waits for writes in flight. `detourctl
             status` on the host names the hosts that have not registered.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detournotreserved
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detournotreserved
 
       - alert: DetourMapQueues
         expr: max by (job, instance, lun) (detour_map_queues) > 0
@@ -280,7 +304,7 @@ groups:
           description: >-
             With all paths down, I/O would wait in the kernel and delay the
             failover. Set no_path_retry fail in multipath.conf.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourmapqueues
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourmapqueues
 
       - alert: DetourBypassed
         expr: max by (job, instance, lun) (detour_fault{aspect="bypass"})
@@ -292,7 +316,7 @@ groups:
             Volumes bypass detour for {{ $labels.lun }} on {{ $labels.instance }}
           description: >-
             They get I/O errors when the paths fail. Run `detourctl init` on the host.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourbypassed
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourbypassed
 
       # ---- alerts about hosts and certificates -----------------------------
       - alert: DetourSetupFault
@@ -303,7 +327,34 @@ groups:
           summary: Setup fault on {{ $labels.instance }}
           description: >-
             The next failover or restart may fail. Run `detourctl status` on the host.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detoursetupfault
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detoursetupfault
+
+      # The fault is absent while the process is down.
+      - alert: DetourRestarts
+        expr: >-
+          max by (job, instance, lun)
+          (max_over_time(detour_fault{aspect="restarts"}[1m]))
+        labels: {severity: warning}
+        annotations:
+          cause: Repeated crashes
+          summary: >-
+            Repeated crashes of {{ with $labels.lun }}a plugin for {{ . }}{{ else }}the
+            proxy{{ end }} on {{ $labels.instance }}
+          description: >-
+            A service has crashed or was killed at least three times within an
+            hour. `detourctl status` on the host names it. Read its journal.
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourrestarts
+
+      - alert: DetourNetworkDown
+        expr: max by (job, instance) (detour_fault{aspect="links"})
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: A peer network is down on {{ $labels.instance }}
+          description: >-
+            A peer responds on only some of its addresses. `detourctl status` on
+            the host names the others. Restore that network.
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detournetworkdown
 
       - alert: DetourProxyAbsent
         expr: >-
@@ -316,7 +367,7 @@ groups:
             detour-proxy is not running on {{ $labels.host }}
           description: >-
             No peer can fail over through this host. Start detour-proxy.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourproxyabsent
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourproxyabsent
 
       - alert: DetourVhostDiskStopped
         expr: max by (job, instance, lun) (detour_fault{aspect="vhost"})
@@ -329,7 +380,7 @@ groups:
           description: >-
             A VM's vhost-user disk completes no writes. Run `detourctl status`
             on the host for the cause.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourvhostdiskstopped
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourvhostdiskstopped
 
       - alert: DetourVhostDiskUnsafe
         expr: max by (job, instance, lun) (detour_fault{aspect=~"vhost_setup|vhost_hosts"})
@@ -342,7 +393,7 @@ groups:
           description: >-
             A vhost-user disk overlaps another, differs between hosts, or is
             otherwise unsafe. Run `detourctl status` on the host.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourvhostdiskunsafe
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourvhostdiskunsafe
 
       - alert: DetourDeviceDisconnected
         expr: detour_device_state{state="disconnected"} == 1
@@ -354,7 +405,7 @@ groups:
           description: >-
             Its users get I/O errors until they close it. Run `detourctl status`
             on the host.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourdevicedisconnected
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourdevicedisconnected
 
       - alert: DetourHealthDown
         expr: up{job="detour"} == 0
@@ -365,8 +416,10 @@ groups:
             No response from detour-health on {{ $labels.instance }}
           description: >-
             The state of the host's storage is unknown. Check the host, the
-            network and the service.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourhealthdown
+            network and the service. If the host is dead, power it off, and run
+            `detourctl gone {{ $labels.instance }}` on another host before you
+            restart its VMs by hand.
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourhealthdown
 
       - alert: DetourProcessSilent
         expr: detour_process_up == 0
@@ -379,7 +432,7 @@ groups:
           description: >-
             A plugin or the proxy has exited or hangs. A VM whose plugin is down
             has no disk. `detourctl status` on the host names the processes.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourprocesssilent
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourprocesssilent
 
       # A short-lived certificate or CRL is due in the last third of its lifetime,
       # and critical in the last seventh of that.
@@ -394,7 +447,7 @@ groups:
           description: >-
             It expires in {{ $value | printf "%.1f" }} days. Renew the
             certificate or CRL.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourcertificateendssoon
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourcertificateendssoon
 
       - alert: DetourCertificateEnds
         expr: >-
@@ -410,7 +463,7 @@ groups:
           description: >-
             It expires in {{ $value | printf "%.1f" }} days. New peer
             connections then fail, and so does failover. Renew it now.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourcertificateends
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourcertificateends
 
       - alert: DetourStateDirectory
         expr: max by (job, instance) (detour_fault{aspect="statedir"})
@@ -421,7 +474,7 @@ groups:
             The state directory on {{ $labels.instance }} is nearly full or unwritable
           description: >-
             Failover must write to it. Run `detourctl status` on the host.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourstatedirectory
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourstatedirectory
 
       - alert: DetourTLSErrors
         expr: increase(detour_proxy_tls_errors_total[5m]) > 0
@@ -433,7 +486,61 @@ groups:
           description: >-
             A client keeps connecting without a valid certificate. The proxy's
             log has its address and the reason.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourtlserrors
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourtlserrors
+
+      # Every check that fails has a critical alert.  This one leaves out only
+      # those that have their own, and a device whose plugin is down.
+      - alert: DetourCheckFails
+        expr: >-
+          detour_failure{aspect!~"queue|errors|listeners|vhost",
+          state!~"queueing|local|redirected|silent|disconnected"}
+          unless (detour_failure{aspect="device"} and on (job, instance, lun)
+          detour_failure{aspect="process", lun!=""})
+          unless on (job, instance, source) label_replace(
+          ALERTS{alertname="DetourCertificateEnds"},
+          "source", "$1", "certificate", "(.*)")
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          cause: A check fails
+          summary: >-
+            The check "{{ $labels.aspect }}" of {{ $labels.source }} fails on
+            {{ $labels.instance }}
+          description: >-
+            Run `detourctl status` on the host for the cause and the next step.
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourcheckfails
+
+      # So has every warning, unless the host has an alert already.
+      - alert: DetourOtherFault
+        expr: >-
+          max by (job, instance, aspect) (detour_fault{aspect!="stalls"})
+          unless on (job, instance)
+          ALERTS{alertname=~"Detour.+", alertname!="DetourOtherFault"}
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The check "{{ $labels.aspect }}" does not pass on {{ $labels.instance }}
+          description: Run `detourctl status` on the host for the cause.
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourotherfault
+
+  # These read many samples.
+  - name: detour-slow
+    interval: 1m
+    rules:
+      - alert: DetourFlapping
+        expr: >-
+          sum without (state, cause)
+          (increase(detour_route_changes_total{state="redirected"}[1h])) > 4
+        labels: {severity: warning}
+        annotations:
+          cause: The route is flapping
+          summary: >-
+            The route is flapping for {{ $labels.lun }} on
+            {{ $labels.instance }}
+          description: >-
+            More than 4 failovers within an hour. Each one stalls I/O briefly.
+            Run `detourctl redirect` for each LUN until the paths are fixed.
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourflapping
 
       # DetourNoRedundancy covers an unreachable peer, when it matters.
       - alert: DetourLinkRefused
@@ -450,16 +557,4 @@ groups:
             certificate: the peer's certificate is invalid. refused: the peer
             rejects this host's, or is not a proxy. files: this host's TLS files
             are unreadable. Run `detourctl peers` on the host.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourlinkrefused
-
-      # Whatever keeps a host from passing has an alert.
-      - alert: DetourOtherFault
-        expr: >-
-          max by (job, instance, aspect) (detour_fault) unless on (job, instance)
-          ALERTS{alertname=~"Detour.+", alertname!="DetourOtherFault"}
-        for: 10m
-        labels: {severity: warning}
-        annotations:
-          summary: The check "{{ $labels.aspect }}" does not pass on {{ $labels.instance }}
-          description: Run `detourctl status` on the host for the cause.
-          runbook_url: https://example.org/detour/docs/monitoring.md#detourotherfault
+          runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourlinkrefused

@@ -27,7 +27,7 @@ tests:
               cause: I/O is redirected
               summary: "I/O is redirected for v on h1"
               description: "The I/O goes through a peer. Latency is higher, and the VMs depend on that peer. Run `detourctl status` on the host for the cause."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourredirected
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourredirected
       - {alertname: DetourRedirected, eval_time: 15m, exp_alerts: *redirected}
       - {alertname: DetourRedirected, eval_time: 16m, exp_alerts: []}
       - {alertname: DetourRedirectedTooLong, eval_time: 30s, exp_alerts: []}
@@ -40,7 +40,7 @@ tests:
               cause: No failback
               summary: "No failback for v on h1"
               description: "I/O has been redirected for longer than redirect_alarm. Restore the host's paths. After a manual redirect, run `detourctl return` for each LUN."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourredirectedtoolong
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourredirectedtoolong
       - {alertname: DetourRedirectedTooLong, eval_time: 16m, exp_alerts: []}
 
   - name: queueing is critical, but not the moment of a start
@@ -60,44 +60,197 @@ tests:
               cause: I/O is stalled
               summary: "I/O is stalled for v on h1"
               description: "Neither the local paths nor a peer can reach the LUNs. VMs hang until one of them recovers. Run `detourctl status` on the host."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourqueueing
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourqueueing
       - {alertname: DetourQueueing, eval_time: 2m, exp_alerts: []}
 
-  - name: a request that waits for 5 s is critical
+  - name: a stall warns after 5 s, and is critical after 30 s
     interval: 5s
     input_series:
+      - series: 'detour_stall_seconds{job="detour",instance="h1",process="p",lun="v",client="a"}'
+        values: "4.9 9.9 29.9 34.9 0"
       - series: 'detour_queue_oldest_wait_seconds{job="detour",instance="h1",process="p",lun="v",client="a"}'
-        values: "0 4.9 9.9 0"
+        values: "99x4"
     alert_rule_test:
-      - {alertname: DetourRequestsWait, eval_time: 5s, exp_alerts: []}
+      - {alertname: DetourRequestsWait, eval_time: 0s, exp_alerts: []}
       - alertname: DetourRequestsWait
-        eval_time: 10s
-        exp_alerts:
-          - exp_labels: {severity: critical, job: detour, instance: h1, process: p, lun: v, client: a}
-            exp_annotations:
-              cause: Requests are queued
-              summary: "Requests are queued for v on h1"
-              description: "A request has waited at least 5 s for a route. Run `detourctl status` on the host."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourrequestswait
-      - {alertname: DetourRequestsWait, eval_time: 15s, exp_alerts: []}
-
-  - name: a request under way for 30 s is a warning
-    interval: 5s
-    input_series:
-      - series: 'detour_inflight_oldest_seconds{job="detour",instance="h1",process="p",lun="v",client="a"}'
-        values: "29.9 34.9 0"
-    alert_rule_test:
-      - {alertname: DetourRequestUnanswered, eval_time: 0s, exp_alerts: []}
-      - alertname: DetourRequestUnanswered
         eval_time: 5s
         exp_alerts:
           - exp_labels: {severity: warning, job: detour, instance: h1, process: p, lun: v, client: a}
             exp_annotations:
-              cause: Requests do not complete
-              summary: "Requests do not complete for v on h1"
-              description: "A request has been in flight for at least 30 s, when guests begin to time out. Check the array and the SAN."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourrequestunanswered
+              cause: Requests wait
+              summary: 'Requests wait for v on h1'
+              description: "A VM's request has made no progress for 5 s. Run `detourctl status` on the host for the cause and the next step."
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourrequestswait
       - {alertname: DetourRequestUnanswered, eval_time: 10s, exp_alerts: []}
+      - alertname: DetourRequestUnanswered
+        eval_time: 15s
+        exp_alerts:
+          - exp_labels: {severity: critical, job: detour, instance: h1, process: p, lun: v, client: a}
+            exp_annotations:
+              cause: VMs are frozen
+              summary: 'VMs are frozen for v on h1'
+              description: "A VM's request has made no progress for 30 s, when guests begin to time out. Run `detourctl status` on the host for the cause and the next step."
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourrequestunanswered
+      - {alertname: DetourRequestsWait, eval_time: 20s, exp_alerts: []}
+      - {alertname: DetourRequestUnanswered, eval_time: 20s, exp_alerts: []}
+
+  - name: so it is on a host with an older release
+    interval: 5s
+    input_series:
+      - series: 'detour_queue_oldest_wait_seconds{job="detour",instance="h1",process="p",lun="v",client="a"}'
+        values: "0 0 30"
+      - series: 'detour_inflight_oldest_seconds{job="detour",instance="h1",process="p",lun="v",client="a"}'
+        values: "4.9 30 0"
+    alert_rule_test:
+      - {alertname: DetourRequestsWait, eval_time: 0s, exp_alerts: []}
+      - alertname: DetourRequestsWait
+        eval_time: 5s
+        exp_alerts:
+          - exp_labels: {severity: warning, job: detour, instance: h1, process: p, lun: v, client: a}
+            exp_annotations:
+              cause: Requests wait
+              summary: 'Requests wait for v on h1'
+              description: "A VM's request has made no progress for 5 s. Run `detourctl status` on the host for the cause and the next step."
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourrequestswait
+      - alertname: DetourRequestUnanswered
+        eval_time: 5s
+        exp_alerts:
+          - exp_labels: {severity: critical, job: detour, instance: h1, process: p, lun: v, client: a}
+            exp_annotations:
+              cause: VMs are frozen
+              summary: 'VMs are frozen for v on h1'
+              description: "A VM's request has made no progress for 30 s, when guests begin to time out. Run `detourctl status` on the host for the cause and the next step."
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourrequestunanswered
+      - alertname: DetourRequestUnanswered
+        eval_time: 10s
+        exp_alerts:
+          - exp_labels: {severity: critical, job: detour, instance: h1, process: p, lun: v, client: a}
+            exp_annotations:
+              cause: VMs are frozen
+              summary: 'VMs are frozen for v on h1'
+              description: "A VM's request has made no progress for 30 s, when guests begin to time out. Run `detourctl status` on the host for the cause and the next step."
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourrequestunanswered
+
+  - name: a long stall that no scrape saw is critical, and is not reported again
+    interval: 5s
+    input_series:
+      - series: 'detour_long_stalls_total{job="detour",instance="h1",process="p",lun="v",client="a"}'
+        values: "0x3 1x200"
+      - series: 'detour_fault{job="detour",instance="h1",lun="v",aspect="stalls",status="warn"}'
+        values: "_x3 1x180 stale"
+    alert_rule_test:
+      - alertname: DetourRequestUnanswered
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: detour, instance: h1, process: p, lun: v, client: a}
+            exp_annotations:
+              cause: VMs are frozen
+              summary: 'VMs are frozen for v on h1'
+              description: "A VM's request has made no progress for 30 s, when guests begin to time out. Run `detourctl status` on the host for the cause and the next step."
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourrequestunanswered
+      - {alertname: DetourRequestUnanswered, eval_time: 2m, exp_alerts: []}
+      - {alertname: DetourRecentStalls, eval_time: 15m, exp_alerts: []}
+      - {alertname: DetourOtherFault, eval_time: 15m, exp_alerts: []}
+
+  - name: events that were long or have recurred
+    interval: 5s
+    input_series:
+      - series: 'detour_fault{job="detour",instance="h1",lun="v",aspect="stalls",status="warn"}'
+        values: "1x10"
+      - series: 'detour_fault{job="detour",instance="h1",lun="v",aspect="path_failures",status="warn"}'
+        values: "1x10"
+      - series: 'detour_fault{job="detour",instance="h1",lun="v",aspect="links",status="warn"}'
+        values: "1x10"
+      - series: 'detour_fault{job="detour",instance="h1",lun="v",aspect="restarts",status="warn"}'
+        values: "1 stale"
+      - series: 'detour_fault{job="detour",instance="h1",aspect="restarts",status="warn"}'
+        values: "1x10"
+    alert_rule_test:
+      - alertname: DetourRecentStalls
+        eval_time: 0s
+        exp_alerts:
+          - exp_labels: {severity: warning, job: detour, instance: h1, lun: v}
+            exp_annotations:
+              cause: Recent stalls
+              summary: 'Recent stalls for v on h1'
+              description: "VMs have waited for at least 20 s within an hour. Run `detourctl status` on the host for the incidents."
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourrecentstalls
+      - alertname: DetourPathUnstable
+        eval_time: 0s
+        exp_alerts:
+          - exp_labels: {severity: warning, job: detour, instance: h1, lun: v}
+            exp_annotations:
+              cause: Unstable path
+              summary: 'Unstable path for v on h1'
+              description: "A path has failed at least three times within an hour. `detourctl paths` on the host names it. Check its cable, optics and switch port."
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourpathunstable
+      - alertname: DetourRestarts
+        eval_time: 45s
+        exp_alerts:
+          - exp_labels: {severity: warning, job: detour, instance: h1, lun: v}
+            exp_annotations:
+              cause: Repeated crashes
+              summary: 'Repeated crashes of a plugin for v on h1'
+              description: "A service has crashed or was killed at least three times within an hour. `detourctl status` on the host names it. Read its journal."
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourrestarts
+          - exp_labels: {severity: warning, job: detour, instance: h1}
+            exp_annotations:
+              cause: Repeated crashes
+              summary: 'Repeated crashes of the proxy on h1'
+              description: "A service has crashed or was killed at least three times within an hour. `detourctl status` on the host names it. Read its journal."
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourrestarts
+      - {alertname: DetourNetworkDown, eval_time: 25s, exp_alerts: []}
+      - alertname: DetourNetworkDown
+        eval_time: 30s
+        exp_alerts:
+          - exp_labels: {severity: warning, job: detour, instance: h1}
+            exp_annotations:
+              summary: 'A peer network is down on h1'
+              description: "A peer responds on only some of its addresses. `detourctl status` on the host names the others. Restore that network."
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detournetworkdown
+
+  - name: a check that fails is critical, unless its cause has another alert
+    interval: 5s
+    input_series:
+      - series: 'detour_failure{job="detour",instance="h1",lun="v",aspect="process",source="unit",state="absent"}'
+        values: "1x10"
+      - series: 'detour_failure{job="detour",instance="h1",lun="v",aspect="device",source="dv",state="waiting"}'
+        values: "1x10"
+      - series: 'detour_failure{job="detour",instance="h1",lun="w",aspect="device",source="dw",state="waiting"}'
+        values: "1x10"
+      - series: 'detour_failure{job="detour",instance="h1",aspect="certificate",source="cert"}'
+        values: "1x10"
+      - series: 'detour_failure{job="detour",instance="h1",aspect="certificate",source="crl"}'
+        values: "1x10"
+      - series: 'detour_failure{job="detour",instance="h1",lun="x",aspect="process",source="p",state="silent"}'
+        values: "1x10"
+      - series: 'detour_failure{job="detour",instance="h1",lun="x",aspect="queue",source="p"}'
+        values: "1x10"
+      - series: 'detour_certificate_not_after_timestamp_seconds{job="detour",instance="h1",certificate="crl"}'
+        values: "0x10"
+    alert_rule_test:
+      - {alertname: DetourCheckFails, eval_time: 10s, exp_alerts: []}
+      - alertname: DetourCheckFails
+        eval_time: 15s
+        exp_alerts:
+          - exp_labels: {severity: critical, job: detour, instance: h1, lun: v, aspect: process, source: unit, state: absent}
+            exp_annotations:
+              cause: A check fails
+              summary: 'The check "process" of unit fails on h1'
+              description: "Run `detourctl status` on the host for the cause and the next step."
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourcheckfails
+          - exp_labels: {severity: critical, job: detour, instance: h1, lun: w, aspect: device, source: dw, state: waiting}
+            exp_annotations:
+              cause: A check fails
+              summary: 'The check "device" of dw fails on h1'
+              description: "Run `detourctl status` on the host for the cause and the next step."
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourcheckfails
+          - exp_labels: {severity: critical, job: detour, instance: h1, aspect: certificate, source: cert}
+            exp_annotations:
+              cause: A check fails
+              summary: 'The check "certificate" of cert fails on h1'
+              description: "Run `detourctl status` on the host for the cause and the next step."
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourcheckfails
 
   - name: a route that is latched
     interval: 5s
@@ -114,7 +267,7 @@ tests:
               cause: Flap damping prevents failback
               summary: "Flap damping prevents failback for v on h1"
               description: "Fix the host's paths, then run `detourctl return` for each LUN. Failback is automatic once the paths have been stable for an hour."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourlatched
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourlatched
       - {alertname: DetourLatched, eval_time: 2m10s, exp_alerts: []}
 
   # ---- what stands between us and an outage ---------------------------------
@@ -136,7 +289,7 @@ tests:
               cause: No failover
               summary: "No failover for v on h1"
               description: "No peer is ready. I/O stalls if the local paths fail. Run `detourctl peers` on the host."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detournoredundancy
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detournoredundancy
       - {alertname: DetourNoRedundancy, eval_time: 3m, exp_alerts: []}
 
   - name: a host without a proxy
@@ -158,7 +311,7 @@ tests:
             exp_annotations:
               summary: "detour-proxy is not running on h1"
               description: "No peer can fail over through this host. Start detour-proxy."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourproxyabsent
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourproxyabsent
       - {alertname: DetourProxyAbsent, eval_time: 2m, exp_alerts: []}
 
   # told by two processes: one alert
@@ -181,7 +334,7 @@ tests:
               cause: Degraded paths
               summary: "Degraded paths for v on h1"
               description: "A path has failed, or a probe has timed out. Run `detourctl paths` on the host."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourpathsdegraded
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourpathsdegraded
       - {alertname: DetourPathsDegraded, eval_time: 2m, exp_alerts: []}
       - {alertname: DetourPathsLost, eval_time: 1m20s, exp_alerts: []}
       - alertname: DetourPathsLost
@@ -192,7 +345,7 @@ tests:
               cause: All paths down
               summary: "All paths down for v on h1"
               description: "Check the host's links, its mapping on the array and its initiator name: `detourctl paths`. DetourQueueing fires as well if VMs are stalled."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourpathslost
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourpathslost
       - {alertname: DetourPathsLost, eval_time: 3m, exp_alerts: []}
 
   # ---- who may write --------------------------------------------------------
@@ -213,7 +366,7 @@ tests:
               cause: Slow paths
               summary: "Slow paths for v on h1"
               description: "Probes take far longer than in the previous hour. If other hosts are not slow, migrate the VMs, run `detourctl redirect` for each LUN, or set redirect_when_slow."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourpathsslow
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourpathsslow
       - {alertname: DetourPathsSlow, eval_time: 2m30s, exp_alerts: []}
 
   - name: a fence that failed
@@ -231,7 +384,7 @@ tests:
               cause: Fencing failed
               summary: "Fencing failed for v on h1"
               description: "The proxy could not fence a peer, so that peer's failover is blocked. The proxy's log has the array's response."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourfencefailed
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourfencefailed
       - {alertname: DetourFenceFailed, eval_time: 20m, exp_alerts: []}
 
   - name: a host that stays fenced
@@ -249,7 +402,7 @@ tests:
               cause: The host is fenced
               summary: "The host is fenced for v on h1"
               description: "The host's key was preempted, and the host has not registered again although it has working paths. Check the logs of its plugins and proxy."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourfenced
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourfenced
       - {alertname: DetourFenced, eval_time: 2m30s, exp_alerts: []}
 
   - name: writes that were given up
@@ -267,7 +420,7 @@ tests:
               cause: Abandoned writes
               summary: "Abandoned writes for v on h1"
               description: "Timed-out writes may still reach the LUN. Overlapping writes block until they complete or are fenced. Run `detourctl status --long` on the host."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourorphans
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourorphans
       - {alertname: DetourOrphans, eval_time: 2m, exp_alerts: []}
 
   # ---- who knows ------------------------------------------------------------
@@ -286,8 +439,8 @@ tests:
           - exp_labels: {severity: critical, job: detour, instance: h1}
             exp_annotations:
               summary: "No response from detour-health on h1"
-              description: "The state of the host's storage is unknown. Check the host, the network and the service."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourhealthdown
+              description: "The state of the host's storage is unknown. Check the host, the network and the service. If the host is dead, power it off, and run `detourctl gone h1` on another host before you restart its VMs by hand."
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourhealthdown
       - {alertname: DetourHealthDown, eval_time: 1m30s, exp_alerts: []}
       - {alertname: DetourProcessSilent, eval_time: 5s, exp_alerts: []}
       - alertname: DetourProcessSilent
@@ -298,7 +451,7 @@ tests:
               cause: No response
               summary: "No response from p on h2"
               description: "A plugin or the proxy has exited or hangs. A VM whose plugin is down has no disk. `detourctl status` on the host names the processes."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourprocesssilent
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourprocesssilent
       - {alertname: DetourProcessSilent, eval_time: 1m30s, exp_alerts: []}
 
   - name: I/O errors
@@ -315,7 +468,7 @@ tests:
               cause: I/O errors
               summary: "I/O errors for v on h1"
               description: "A VM got an error within the last 15 minutes, and may be paused. Run `detourctl status` on the host for the cause."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourrequesterrors
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourrequesterrors
       - {alertname: DetourRequestErrors, eval_time: 1m, exp_alerts: []}
 
   - name: Missing socket
@@ -332,7 +485,7 @@ tests:
               cause: Missing socket
               summary: "Missing socket for v on h1"
               description: "The file of a plugin's socket was removed, so no VM can connect. Restart the plugin's unit."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detoursocketmissing
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detoursocketmissing
       - {alertname: DetourSocketMissing, eval_time: 1m, exp_alerts: []}
 
   - name: peers whose certificates are not accepted
@@ -356,7 +509,7 @@ tests:
             exp_annotations:
               summary: "h1 cannot connect to h2 (certificate)"
               description: "certificate: the peer's certificate is invalid. refused: the peer rejects this host's, or is not a proxy. files: this host's TLS files are unreadable. Run `detourctl peers` on the host."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourlinkrefused
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourlinkrefused
       - {alertname: DetourLinkRefused, eval_time: 17m, exp_alerts: []}
 
   - name: Stopped disk
@@ -373,7 +526,7 @@ tests:
               cause: Stopped disk
               summary: "Stopped disk for v on h1"
               description: "A VM's vhost-user disk completes no writes. Run `detourctl status` on the host for the cause."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourvhostdiskstopped
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourvhostdiskstopped
 
   - name: Misconfigured disk
     interval: 5s
@@ -389,7 +542,7 @@ tests:
               cause: Misconfigured disk
               summary: "Misconfigured disk for v on h1"
               description: "A vhost-user disk overlaps another, differs between hosts, or is otherwise unsafe. Run `detourctl status` on the host."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourvhostdiskunsafe
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourvhostdiskunsafe
 
   - name: the state directory is nearly full
     interval: 5s
@@ -404,7 +557,7 @@ tests:
             exp_annotations:
               summary: "The state directory on h1 is nearly full or unwritable"
               description: "Failover must write to it. Run `detourctl status` on the host."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourstatedirectory
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourstatedirectory
 
   - name: a start that stays blocked
     interval: 5s
@@ -420,7 +573,7 @@ tests:
               cause: VM starts are blocked
               summary: "VMs cannot start from v on h1"
               description: "A failed host's writes may still be in flight. Run `detourctl gone --any` on the host."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourstartblocked
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourstartblocked
 
   - name: a route that stays on lost paths is stalled
     interval: 5s
@@ -436,7 +589,7 @@ tests:
               cause: I/O is stalled
               summary: "I/O is stalled for v on h1"
               description: "Neither the local paths nor a peer can reach the LUNs. VMs hang until one of them recovers. Run `detourctl status` on the host."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourqueueing
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourqueueing
 
   - name: each fault has one alert
     interval: 1m
@@ -453,7 +606,7 @@ tests:
               cause: Volumes bypass detour
               summary: Volumes bypass detour for v on h1
               description: "They get I/O errors when the paths fail. Run `detourctl init` on the host."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourbypassed
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourbypassed
       - {alertname: DetourSetupFault, eval_time: 1m, exp_alerts: []}
       - alertname: DetourSetupFault
         eval_time: 2m
@@ -462,7 +615,7 @@ tests:
             exp_annotations:
               summary: Setup fault on h2
               description: "The next failover or restart may fail. Run `detourctl status` on the host."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detoursetupfault
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detoursetupfault
       - {alertname: DetourOtherFault, eval_time: 9m, exp_alerts: []}
       - alertname: DetourOtherFault
         eval_time: 10m
@@ -471,4 +624,4 @@ tests:
             exp_annotations:
               summary: The check "certificate" does not pass on h3
               description: "Run `detourctl status` on the host for the cause."
-              runbook_url: https://example.org/detour/docs/monitoring.md#detourotherfault
+              runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourotherfault

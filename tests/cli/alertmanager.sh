@@ -77,7 +77,7 @@ PIDS[alertmanager]=$!
 check "a silence matches the label lun" within 30000 amtool silence add \
     --alertmanager.url="http://$net.1:9093" --author=test --comment=test lun=lun7
 
-sed '/^ *for: /d' "$TOP/deploy/prometheus/detour.rules.yml" >"$dir/rules.yml"
+sed '/^ *for: /d; /^ *interval: /d' "$TOP/deploy/prometheus/detour.rules.yml" >"$dir/rules.yml"
 cat >"$dir/prometheus.yml" <<END
 global: {scrape_interval: 2s, evaluation_interval: 1s}
 rule_files: [rules.yml]

@@ -53,7 +53,7 @@ plugin h1 vm1 a local
 proxy h1
 start h1 plugin-vm1-a
 start h1 proxy
-device h1 vm1 waiting # for detour_fault
+device h1 vm1 disconnected # for detour_fault and detour_failure
 start_health h1
 in_time "detour-health has heard all" "$PATIENCE_MS" h1 /status \
     '[.processes[].answers] == [true, true] and (.certificates | length) == 3 and

@@ -20,7 +20,7 @@ start h1 proxy
 start_health h1
 
 # The rules, with the patience of a test.
-sed -E 's/for: .*/for: 1s/; s/\[[0-9]+[mh]\]/[5s]/' \
+sed -E 's/for: .*/for: 1s/; /^ *interval: /d; s/\[[0-9]+[mh]\]/[5s]/' \
     "$TOP/deploy/prometheus/detour.rules.yml" >"$dir/detour.rules.yml"
 cat >"$dir/prometheus.yml" <<END
 global: {scrape_interval: 500ms, evaluation_interval: 500ms}
