@@ -98,7 +98,7 @@ look_locked(void)
     SCOPED_FD fd = -1;
 
     gate_get_stats(g, &st);
-    waiting_ms = st.no_progress_ms;
+    waiting_ms = incident_stall_ms(st.no_progress_ms);
     s.ran_ms = clock_real_ms() - waiting_ms;
     if (incident_poll(answered_ms, waiting_ms, &s.incident)) {
         record = report(&s.incident);

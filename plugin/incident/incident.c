@@ -3,6 +3,7 @@
 #include "plugin/incident/incident.h"
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
@@ -11,10 +12,16 @@
 #include "common/scoped.h"
 #include "common/stall.h"
 
+/* Clients send their requests again within this time of the first route. */
+#define RESEND_MS 1000
+
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 /* guarded by lock */
 static struct incident present;
-static uint64_t absence_ms;
+static uint64_t resumed_ms; /* when a predecessor's absence ended; or 0 */
+static _Atomic uint64_t absence_ms; /* its length, until that is taken */
+/* When it began, or 0.  Fixed after incident_inherit, before any thread runs. */
+static uint64_t left_ms;
 
 static void
 begin_locked(uint64_t began_ms, const char *cause)
@@ -47,11 +54,14 @@ incident_note_route(const struct incident_route *r)
 
     SCOPED_LOCK(&lock);
     if (present.absent_ms && r->open) {
-        absence_ms = now_ms - present.absent_ms;
-        if (absence_ms >= STALL_WARN_MS)
+        uint64_t wait_ms = now_ms - present.absent_ms;
+
+        resumed_ms = now_ms;
+        absence_ms = wait_ms;
+        if (wait_ms >= STALL_WARN_MS)
             begin_locked(present.absent_ms, "the plugin was restarted");
         if (present.began_ms)
-            present.wait_ms = MAX(present.wait_ms, absence_ms);
+            present.wait_ms = MAX(present.wait_ms, wait_ms);
         present.absent_ms = 0;
     }
     if (r->open && !r->cause) {
@@ -96,6 +106,8 @@ incident_inherit(const struct incident *old, uint64_t ran_ms, bool crashed)
     present.ended_ms = 0;
     if (!present.absent_ms)
         present.absent_ms = ran_ms;
+    left_ms = present.absent_ms;
+    resumed_ms = 0;
     if (crashed)
         begin_locked(ran_ms, "the plugin was restarted after a crash");
 }
@@ -103,7 +115,20 @@ incident_inherit(const struct incident *old, uint64_t ran_ms, bool crashed)
 uint64_t
 incident_take_absence_ms(void)
 {
-    return EXCHANGED(&lock, absence_ms, 0);
+    return atomic_exchange(&absence_ms, 0);
+}
+
+uint64_t
+incident_stall_ms(uint64_t waiting_ms)
+{
+    uint64_t now_ms = clock_real_ms();
+
+    if (waiting_ms == 0 || left_ms == 0)
+        return waiting_ms;
+    SCOPED_LOCK(&lock);
+    if (resumed_ms && now_ms > resumed_ms + RESEND_MS + waiting_ms)
+        return waiting_ms;
+    return MAX(waiting_ms, now_ms - left_ms);
 }
 
 bool

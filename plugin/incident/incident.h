@@ -49,6 +49,11 @@ void incident_inherit(const struct incident *old, uint64_t ran_ms,
 /* incident_take_absence_ms - that wait, once it has ended; 0 in later calls. */
 uint64_t incident_take_absence_ms(void);
 
+/* incident_stall_ms - how long a VM has waited for a request that this process
+ * has had for waiting_ms.  One that came with the first route was sent again, and
+ * has waited for the predecessor too. */
+uint64_t incident_stall_ms(uint64_t waiting_ms);
+
 /* incident_poll - account for requests, and copy the incident to *i.  A stall is
  * an incident even if the route notices nothing.
  *

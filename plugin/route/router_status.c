@@ -5,6 +5,7 @@
 
 #include "common/clock.h"
 #include "lun/paths/report.h"
+#include "plugin/incident/incident.h"
 #include "plugin/route/router_impl.h"
 
 static json_t *
@@ -178,12 +179,13 @@ router_status(struct router *r)
         report_route(r, &t), "queue", "held", (json_int_t)g.held, "oldest_ms",
         (json_int_t)g.oldest_ms, "oldest_held_ms", (json_int_t)g.oldest_held_ms,
         "inflight", (json_int_t)g.inside, "oldest_inflight_ms",
-        (json_int_t)g.stalled_ms, "stall_ms", (json_int_t)g.no_progress_ms,
-        "longest_stall_ms", (json_int_t)g.longest_wait_ms, "answered",
-        (json_int_t)g.answered, "orphans", (json_int_t)g.orphans, "given_up",
-        g.dirty, "latency", latency_json(&r->latency), "lun_status",
-        report_lun(r->lun, &m), "peers", peers_report(r->peers, &want),
-        "configuration", report_configuration(r->opt.cfg, r->opt.lun), "drill",
+        (json_int_t)g.stalled_ms, "stall_ms",
+        (json_int_t)incident_stall_ms(g.no_progress_ms), "longest_stall_ms",
+        (json_int_t)g.longest_wait_ms, "answered", (json_int_t)g.answered,
+        "orphans", (json_int_t)g.orphans, "given_up", g.dirty, "latency",
+        latency_json(&r->latency), "lun_status", report_lun(r->lun, &m),
+        "peers", peers_report(r->peers, &want), "configuration",
+        report_configuration(r->opt.cfg, r->opt.lun), "drill",
         router_drill_status(r));
 }
 

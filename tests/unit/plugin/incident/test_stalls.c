@@ -97,6 +97,17 @@ test_a_crash_is_an_incident_and_a_planned_restart_is_none(void **state)
     assert_string_equal(i.cause, "the plugin was restarted after a crash");
 }
 
+static void
+test_a_resent_request_has_waited_for_the_predecessor_too(void **state)
+{
+    uint64_t before_ms = clock_real_ms();
+
+    (void)state;
+    incident_inherit(&(struct incident){0}, 1, false);
+    assert_int_equal(incident_stall_ms(0), 0);
+    assert_true(incident_stall_ms(1) >= before_ms - 1);
+}
+
 int
 main(void)
 {
@@ -107,6 +118,8 @@ main(void)
         cmocka_unit_test(test_the_hour_forgets_and_the_total_does_not),
         cmocka_unit_test(
             test_a_crash_is_an_incident_and_a_planned_restart_is_none),
+        cmocka_unit_test(
+            test_a_resent_request_has_waited_for_the_predecessor_too),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
