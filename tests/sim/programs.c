@@ -21,7 +21,8 @@ int detourctl_main(int argc, char **argv);
 __typeof__(control_start) __wrap_control_start;
 __typeof__(control_stop) __wrap_control_stop;
 
-/* A drill needs the recorder.  Releases without drills have none. */
+/* A drill needs the recorder, and so does the status of a restarted plugin.
+ * Releases without drills have none. */
 __attribute__((weak)) void recorder_init(const struct parameters *p,
                                          const char *control_path);
 __attribute__((weak)) void recorder_start(void);
@@ -59,6 +60,16 @@ exit_in_time(void *flushes)
     process_exit(0);
 }
 
+static bool
+needs_recorder(const struct host *h)
+{
+    for (const struct fault *f = story.faults; f < story.faults + story.n; f++)
+        if ((f->kind == KILL_PLUGIN || f->kind == STOP_PLUGIN) &&
+            (f->hosts & h->bit))
+            return true;
+    return story_has(BIT(DRILL));
+}
+
 static void *
 run_plugin(void *arg)
 {
@@ -68,9 +79,14 @@ run_plugin(void *arg)
                                     .lun = &c->luns[s->lun],
                                     .lun_name = strdup(lun_name(s->lun)),
                                     .client = s->name};
+    bool records = recorder_start && needs_recorder(s->host);
     struct control *control;
-    char text[300];
+    char text[300], path[300];
 
+    snprintf(path, sizeof path, RUNDIR "/plugin-%s-%s.sock", lun_name(s->lun),
+             s->name);
+    if (records)
+        recorder_init(&parameters, path);
     s->router = router_start(&(struct router_options){.cfg = c,
                                                       .lun = &c->luns[s->lun],
                                                       .client = s->name},
@@ -79,13 +95,9 @@ run_plugin(void *arg)
         trace("%s", text);
         process_exit(1);
     }
-    snprintf(text, sizeof text, RUNDIR "/plugin-%s-%s.sock", lun_name(s->lun),
-             s->name);
-    control = orders_listen(text, &parameters);
-    if (recorder_start && story_has(BIT(DRILL))) {
-        recorder_init(&parameters, text);
+    control = orders_listen(path, &parameters);
+    if (records)
         recorder_start();
-    }
     vm_connect_all(s);
     while (!s->stopping)
         wait_on(s, NEVER);

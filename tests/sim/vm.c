@@ -141,6 +141,8 @@ run_front_end(void *arg)
     flushes_join(lun_flushes(router_own_lun(router)), &v->client);
     v->owed_error = 0;
     v->server = current;
+    if (!v->opened)
+        v->opened = now;
     v->loops = 0;
     EACH_REQUEST(r, v) {
         if (r->state == REQUEST_SENT)

@@ -32,6 +32,7 @@ struct vm {
     bool paused;            /* for a migration: it sends no new request */
     enum fault_kind fate;   /* how its host has lost power */
     struct process *server; /* the process that it is connected to */
+    uint64_t opened;        /* when it first was; 0: not yet */
     struct buffers buffers; /* of its front end */
     unsigned loops;         /* that serve it in that process so far */
     struct file *doorbells[LOOPS_MAX];

@@ -39,11 +39,12 @@ judge_piece(const struct stamp *s)
         piece_returned[s->volume - volumes] = now;
 }
 
-/* A plugin's trims and zeroes take turns, so all of them progress with any. */
+/* A real VM sends nothing before it has first opened its disk.  A plugin's trims
+ * and zeroes take turns, so all of them progress with any. */
 static uint64_t
 last_progress(const struct vm_request *r)
 {
-    uint64_t last = r->began;
+    uint64_t last = MAX(r->began, r->vm->opened);
 
     EACH_VM(v) {
         if (lun_op_is_bulk(r->request.op) && v->plugin == r->vm->plugin)
