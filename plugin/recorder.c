@@ -6,7 +6,7 @@
 #include "plugin/recorder.h"
 
 #include <fcntl.h>
-#include <limits.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
@@ -29,7 +29,9 @@ struct stamp {
 
 /* fixed after recorder_init */
 static const struct parameters *parameters;
-static char socket_path[PATH_MAX], stamp_path[PATH_MAX], file_path[PATH_MAX];
+static const char *socket_path;
+static char *stamp_path;
+static char *file_path; /* NULL: out of memory, so nothing is recorded */
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static bool running; /* guarded by lock, which is held while at the door */
@@ -158,11 +160,14 @@ recorder_init(const struct parameters *p, const char *control_path)
     SCOPED_FD fd = -1;
 
     parameters = p;
-    snprintf(socket_path, sizeof socket_path, "%s", control_path);
-    snprintf(stamp_path, sizeof stamp_path, "%s/plugin-%s-%s.stamp",
-             p->config->rundir, p->lun_name, p->client);
-    snprintf(file_path, sizeof file_path, "%s/" INCIDENT_FILE,
-             p->config->statedir, p->lun_name, p->client);
+    socket_path = control_path;
+    if (asprintf(&stamp_path, "%s/plugin-%s-%s.stamp", p->config->rundir,
+                 p->lun_name, p->client) < 0 ||
+        asprintf(&file_path, "%s/" INCIDENT_FILE, p->config->statedir,
+                 p->lun_name, p->client) < 0) {
+        file_path = NULL;
+        return;
+    }
     fd = shared_open(stamp_path, O_RDONLY, 0);
     /* A newer socket is that of a release which writes no stamps. */
     if (fd >= 0 && fstat(fd, &stamped) == 0 &&
@@ -180,8 +185,8 @@ void
 recorder_start(void)
 {
     restarts_begin(socket_path);
-    running = true;
-    if (thread_start(NULL, run, NULL) < 0)
+    running = file_path != NULL;
+    if (!running || thread_start(NULL, run, NULL) < 0)
         log_warning("cannot start a thread: incidents are not recorded");
 }
 

@@ -12,7 +12,7 @@
  * without a plugin.  Call it before the router starts, and before the socket at
  * control_path is replaced.
  *
- * owns:    p must outlive the recorder */
+ * owns:    p and control_path must outlive the recorder */
 void recorder_init(const struct parameters *p, const char *control_path);
 
 /* recorder_start - once the door has a router, and the control socket listens.

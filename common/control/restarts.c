@@ -17,7 +17,7 @@
 #include "common/scoped.h"
 
 /* fixed once begun is set */
-static char own_path[PATH_MAX];
+static const char *socket_path;
 static struct recent restarts; /* on clock_real_ms */
 static atomic_bool begun;
 
@@ -55,7 +55,9 @@ void
 restarts_begin(const char *control_path)
 {
     SCOPED_FD fd = -1;
+    char own_path[PATH_MAX];
 
+    socket_path = control_path;
     name_file(control_path, own_path);
     if (read_count(own_path, &restarts))
         recent_add(&restarts, 1, clock_real_ms());
@@ -69,8 +71,12 @@ restarts_begin(const char *control_path)
 void
 restarts_end(void)
 {
-    if (begun)
-        unlink(own_path);
+    char own_path[PATH_MAX];
+
+    if (!begun)
+        return;
+    name_file(socket_path, own_path);
+    unlink(own_path);
 }
 
 json_t *

@@ -15,7 +15,9 @@ bool restarts_has_crashed(const char *control_path);
 
 /* restarts_begin - this process now owns that socket.  A failure is only logged.
  * restarts_end - it stops as it was asked to.  Call it before the socket is
- * given up. */
+ * given up.
+ *
+ * owns:    control_path must last until then */
 void restarts_begin(const char *control_path);
 void restarts_end(void);
 

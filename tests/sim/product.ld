@@ -4,7 +4,7 @@
 SECTIONS
 {
     /* Large, and the same in each process. */
-    .bss : { *(.bss.zeroes.* .bss.kept_in .bss.*_path) }
+    .bss : { *(.bss.zeroes.* .bss.kept_in .bss.connected_path) }
     process_data : ALIGN(64)
     {
         QUAD(0) /* the section has contents, whichever variable comes first */
