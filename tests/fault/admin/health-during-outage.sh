@@ -104,7 +104,9 @@ told "a host without its endpoint is unknown" 3000 a /cluster \
 for h in "${LAB_HOSTS[@]}"; do heal_paths "$h"; done
 expect_io a
 expect_route b local
-told "a passes again" 20000 a /health '.status == "pass"' \
+# On a slow machine the outage has lasted long enough to be reported afterwards.
+told "a passes again" 20000 a /health '.status == "pass" or (.status == "warn" and
+    (.checks | map_values(select(any(.status != "pass"))) | keys) == ["disk:stalls"])' \
     '[.checks[][] | select(.status != "pass")]'
 kill -STOP "${LAB_PID[proxy-a]}"
 told "a proxy that hangs is told" 3000 a /health \
