@@ -16,15 +16,22 @@ await_own_readings(struct host *h)
 }
 
 static void
-host_up_on_one_path(struct host *h, unsigned number)
+one_path_up_with(struct host *h, unsigned number, unsigned timeout_ms)
 {
     struct lun_options opt =
         host_options(h, number, "iscsi://127.0.0.2/" SAN_IQN "/1");
 
+    opt.probe_timeout_ms = timeout_ms;
     host_open(h, &opt);
     await(h, st.paths_good == 1);
     assert_int_equal(lun_register(h->lun, soon()), 0);
     await_own_readings(h);
+}
+
+static void
+host_up_on_one_path(struct host *h, unsigned number)
+{
+    one_path_up_with(h, number, TIMEOUT_MS);
 }
 
 static void
@@ -243,8 +250,8 @@ test_fenced_host_lets_a_slow_fence_finish(void **state)
     void *fenced;
 
     (void)state;
-    host_up_on_one_path(&b, 2);
-    host_up_on_one_path(&a, 1);
+    one_path_up_with(&b, 2, PATIENT_MS);
+    one_path_up_with(&a, 1, PATIENT_MS);
     array_do("rule name=slow op=pr-in hold=before for=1200");
     await_own_readings(&a);
     assert_int_equal(pthread_create(&thread, NULL, fence_host_1, &b), 0);
