@@ -108,13 +108,15 @@ test_slow_answer_after_a_unit_attention_costs_no_path(void **state)
     (void)state;
     host_up(&h, 1, 2);
     await_silence(&n);
-    array_do("rule name=slow op=inquiry hold=before count=1");
+    /* On both paths: a probe may find the attention on the other one first. */
+    array_do("rule name=slow op=inquiry hold=before port=1 count=1");
+    array_do("rule name=slow2 op=inquiry hold=before port=2 count=1");
     array_do("attention 3f/0e");
     io = make_io(&h, LUN_WRITE, 0, BLOCK);
     memset(io->data, 1, BLOCK);
     lun_submit(h.q, io);
-    array_await_held("slow", 1);
     assert_int_equal(lun_reap(h.q, &back, 1, clock_ms() + 2000), 0);
+    array_do("forget all");
     array_do("release");
     assert_int_equal(lun_reap(h.q, &back, 1, soon()), 1);
     assert_int_equal(back->error, 0);
