@@ -147,6 +147,10 @@ lie unavailable "skip paths skip identity skip keys-everywhere skip detour" "por
 # What a busy machine may add to a lie; to all others a latency.
 declare -A BUSY=([many]=nothing [reset-none]="latency|reset-told|abort-told"
     [reset-refused]="latency|reset-told|abort-told|detour")
+# A write that is not aborted completes only 200 ms before the proof stops waiting for it.
+for name in abort-{none,holder,late,refused}; do
+    BUSY[$name]="latency|abort-told"
+done
 
 array_up silent "rule op=read hold=before"
 prove "$device" >"$DIR/silent.said" &
