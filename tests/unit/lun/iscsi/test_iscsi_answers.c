@@ -64,7 +64,7 @@ test_write_never_lands_on_another_volume(void **state)
     struct host h;
 
     (void)state;
-    host_up(&h, 1, 2);
+    host_up_patiently(&h, 1, 2);
     for (size_t i = 0; i < sizeof(hints) / sizeof(hints[0]); i++) {
         await_silence(&n);
         array_do("map 1 2 %s", hints[i]);
@@ -86,7 +86,7 @@ test_unit_attention_costs_no_path(void **state)
     struct host h;
 
     (void)state;
-    host_up(&h, 1, 2);
+    host_up_patiently(&h, 1, 2);
     for (int i = 0; i < 20; i++) {
         array_do("attention 3f/0e");
         assert_int_equal(write_byte(&h, 0, i), 0);
@@ -179,7 +179,7 @@ test_block_that_always_gets_an_attention_costs_no_path(void **state)
     struct host h;
 
     (void)state;
-    host_up(&h, 1, 2);
+    host_up_patiently(&h, 1, 2);
     array_do("rule op=write lba=0 sense=6/3f/0e");
     assert_int_equal(write_byte(&h, 0, 1), -EBUSY);
     assert_int_equal(write_byte(&h, BLOCK, 1), 0);
@@ -241,7 +241,7 @@ test_bad_block_of_lio_costs_no_path(void **state)
     struct host h;
 
     (void)state;
-    host_up(&h, 1, 2);
+    host_up_patiently(&h, 1, 2);
     array_do("rule op=read lba=0-7 sense=2/08/00");
     assert_int_equal(read_byte(&h, 0), -EBUSY);
     assert_int_equal(read_byte(&h, BLOCK), 0);
@@ -257,7 +257,7 @@ test_controller_without_the_lun_is_left(void **state)
     struct host h;
 
     (void)state;
-    host_up(&h, 1, 2);
+    host_up_patiently(&h, 1, 2);
     for (unsigned port = 1; port < 3; port++) {
         uint64_t until_ms = clock_ms() + 1500;
 
@@ -284,7 +284,7 @@ test_optimized_ports_are_used_first(void **state)
 
     (void)state;
     array_do("port 1 1");
-    host_up(&h, 1, 2);
+    host_up_patiently(&h, 1, 2);
     for (int best = 2; best > 0; best--) {
         array_do("port %d 0", best);
         array_do("port %d 1", 3 - best);
@@ -327,7 +327,7 @@ test_login_goes_where_the_target_has_moved(void **state)
 
     (void)state;
     array_do("rule op=login port=1 response=0101 address=127.0.0.3:3260");
-    host_up(&h, 1, 2);
+    host_up_patiently(&h, 1, 2);
     assert_int_equal(write_byte(&h, 0, 1), 0);
     assert_int_equal(host_down(&h), 0);
     array_do("forget all");
@@ -366,7 +366,7 @@ test_keys_outlive_a_power_loss(void **state)
     struct scsi_task *task;
 
     (void)state;
-    host_up(&h, 1, 2);
+    host_up_patiently(&h, 1, 2);
     ctx = san_observer(2);
     assert_non_null(ctx);
     task = iscsi_persistent_reserve_in_sync(
@@ -390,7 +390,7 @@ test_key_for_each_initiator_port_serves_all_paths(void **state)
 
     (void)state;
     array_do("set by-port on");
-    host_up(&h, 1, 2);
+    host_up_patiently(&h, 1, 2);
     await_silence(&n);
     array_do("rule op=write port=1 count=1 sense=2/3a/00");
     for (int i = 0; i < 4; i++)
@@ -412,7 +412,7 @@ test_one_key_for_an_initiator_is_told(void **state)
 
     (void)state;
     array_do("rule op=pr-out sa=0 skip=1 status=conflict");
-    host_up(&h, 1, 2);
+    host_up_patiently(&h, 1, 2);
     await_error(&h, "has one key for all sessions of an initiator");
     assert_int_equal(write_byte(&h, 0, 1), 0);
     array_do("forget all");
@@ -437,8 +437,9 @@ test_targets_of_two_names_are_paths_of_one_lun(void **state)
     for (int i = 0; i < 10; i++)
         assert_int_equal(write_byte(&h, 0, i), 0);
     hear(&n);
-    assert_int_equal(n.writes[1], 5);
-    assert_int_equal(n.writes[3], 5);
+    /* A probe in flight makes a write take the other path. */
+    assert_in_range(n.writes[1], 1, 9);
+    assert_int_equal(n.writes[3], 10 - n.writes[1]);
     assert_int_equal(host_down(&h), 0);
 }
 
@@ -450,7 +451,7 @@ test_transition_is_no_final_answer(void **state)
     struct host h;
 
     (void)state;
-    host_up(&h, 1, 2);
+    host_up_patiently(&h, 1, 2);
     for (int i = 0; i < 2; i++) {
         array_do("rule op=write sense=%s", told[i]);
         assert_int_equal(write_byte(&h, 0, 9 + i), -EBUSY);

@@ -242,8 +242,8 @@ test_fenced_with_a_dead_path_and_an_idle_one(void **state)
     struct lun_io *io = NULL;
 
     (void)state;
-    host_up(&a, 1, 2);
-    host_up(&b, 2, 4);
+    host_up_with(&a, 1, 2, 3 * SLACK_MS);
+    host_up_patiently(&b, 2, 4);
     await_keys(1, 2);
     san_mute(2);
     for (int i = 0; i < 2 && !io; i++) { /* they take turns */
@@ -252,7 +252,7 @@ test_fenced_with_a_dead_path_and_an_idle_one(void **state)
         io = make_io(&a, LUN_WRITE, 0, BLOCK);
         memset(io->data, 0xAA, BLOCK);
         lun_submit(a.q, io);
-        if (lun_reap(a.q, &done, 1, clock_ms() + 50) == 1) {
+        if (lun_reap(a.q, &done, 1, clock_ms() + SLACK_MS) == 1) {
             lun_io_put(done);
             io = NULL;
         }

@@ -688,6 +688,18 @@ test_reading_overtaken_within_a_millisecond_costs_no_reset(void **state)
 }
 
 static void
+test_new_key_is_preempted_without_a_pause(void **state)
+{
+    (void)state;
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    for (int i = 0; i < 10; i++) {
+        preempt(0);
+        new_key(H);
+        assert_int_equal(next(), FENCE_PREEMPT);
+    }
+}
+
+static void
 time_out_after_the_abort(void)
 {
     assert_int_equal(begin(H), FENCE_PREEMPT);
@@ -1050,6 +1062,7 @@ main(void)
         test(test_RESTART_generation_that_comes_round_again_proves_nothing),
         test(test_RESTART_lower_generation_ends_the_memory),
         test(test_UNRESERVED_time_without_a_reservation_ends_the_memory),
+        test(test_new_key_is_preempted_without_a_pause),
         test(test_overtaken_reading_costs_no_reset),
         test(test_reading_overtaken_within_a_millisecond_costs_no_reset),
         test(test_resumed_fence_keeps_its_abort),

@@ -378,14 +378,14 @@ test_key_that_stays_is_not_preempted_without_end(void **state)
 
 /* With a pause of 200 ms after each new key, the fence would time out. */
 static void
-test_new_key_is_preempted_without_a_pause(void **state)
+test_each_new_key_is_preempted(void **state)
 {
     struct lun *a = registered(1), *b = registered(2);
 
     (void)state;
-    fake.comebacks = 100;
-    assert_int_equal(lun_fence(a, 2, clock_ms() + 10000), 0);
-    assert_int_equal(fake.aborts, 101);
+    fake.comebacks = 10;
+    assert_int_equal(lun_fence(a, 2, soon()), 0);
+    assert_int_equal(fake.aborts, 11);
     lun_destroy(a, soon());
     lun_destroy(b, soon());
 }
@@ -523,7 +523,7 @@ main(void)
         test(test_missing_key_without_a_reset_to_have),
         test(test_holder_fences_on_nvme),
         test(test_key_that_stays_is_not_preempted_without_end),
-        test(test_new_key_is_preempted_without_a_pause),
+        test(test_each_new_key_is_preempted),
         test(test_fencing_makes_a_lost_reservation_again),
         test(test_conflict_as_nvme_tells_it),
         test(test_no_fence_is_claimed_without_abort_and_reset),
