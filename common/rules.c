@@ -35,6 +35,7 @@ static const char *const names[RULE_COUNT] = {
     [RULE_GONE_FENCE] = "gone-fence",
     [RULE_LEFT_BEHIND] = "left-behind",
     [RULE_PATH_FENCE] = "path-fence",
+    [RULE_TWIN_LOCKS] = "twin-locks",
 };
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;

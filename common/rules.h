@@ -77,6 +77,8 @@ enum rule {
     /* "path-fence": a write that dm-multipath may have repeated completes only
      * after the failed path is fenced */
     RULE_PATH_FENCE,
+    /* "twin-locks": a lock is free only if no write holds its twin on the device */
+    RULE_TWIN_LOCKS,
     RULE_COUNT
 };
 

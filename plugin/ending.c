@@ -24,6 +24,7 @@
 #include "common/control/restarts.h"
 #include "common/control/tick.h"
 #include "common/log.h"
+#include "common/submitters.h"
 #include "lun/flushes.h"
 #include "plugin/front/clients.h"
 #include "plugin/front/door.h"
@@ -111,7 +112,7 @@ end_now(int signal)
 
     (void)signal;
     if (!f || !flushes_in_flight(f) || extensions-- == 0)
-        _exit(EXIT_SUCCESS);
+        submitters_exit(EXIT_SUCCESS);
     alarm(END_S);
     errno = saved;
 }
@@ -139,7 +140,7 @@ hand_over(void)
     fronts_leave_lun(ANSWER_MS);
     router_hand_over(door_router());
     clients_save(); /* a flush may have failed whose VM gets no answer */
-    _exit(EXIT_SUCCESS);
+    submitters_exit(EXIT_SUCCESS);
 }
 
 /* false: nbdkit has not come to our cleanup by deadline. */

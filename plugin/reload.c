@@ -14,6 +14,7 @@
 #include "common/config/config_last.h"
 #include "common/link/certs.h"
 #include "common/log.h"
+#include "common/submitters.h"
 #include "plugin/ending.h"
 #include "plugin/front/clients.h"
 #include "plugin/front/door.h"
@@ -135,7 +136,7 @@ replace(struct parameters *p, struct config **next, struct router **r)
         log_error("lun %s: cannot serve the LUN after the reload: exiting, to "
                   "be restarted",
                   p->lun_name);
-        _exit(EXIT_FAILURE);
+        submitters_exit(EXIT_FAILURE);
     }
     request_reset(*r);
     clients_join_lun(lun_flushes(router_own_lun(*r)));

@@ -23,6 +23,7 @@
 #include "common/file/shared.h"
 #include "common/listen.h"
 #include "common/log.h"
+#include "common/submitters.h"
 #include "common/control/watchdog.h"
 #include "common/link/certs.h"
 #include "common/control/control.h"
@@ -248,7 +249,7 @@ end(int status)
 {
     if (again)
         daemon_again(again);
-    _exit(again ? 1 : status);
+    submitters_exit(again ? 1 : status);
 }
 
 static void

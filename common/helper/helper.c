@@ -9,6 +9,7 @@
 #include <sys/socket.h>
 
 #include "common/log.h"
+#include "common/submitters.h"
 #include "common/scoped.h"
 #include "common/thread.h"
 
@@ -23,7 +24,7 @@ exit_with_helper(void *unused)
     while (poll(&end, 1, -1) <= 0)
         sleep(1);
     log_error("the privileged helper has died: exiting, to be restarted");
-    _exit(EXIT_FAILURE);
+    submitters_exit(EXIT_FAILURE);
     return unused;
 }
 

@@ -76,21 +76,27 @@ device_pad(const struct device *d, char *data, uint64_t offset, uint64_t count,
     return count;
 }
 
+/* returns: 0 if it is unknown */
+static uint32_t
+file_system_of(int fd)
+{
+    struct statfs fs;
+
+    return fstatfs(fd, &fs) < 0 ? 0 : (uint32_t)fs.f_type;
+}
+
 /* A local or network file system has one log, which a peer's flush commits too.
  * On a shared disk (OCFS2, GFS2, GPFS) each host has its own. */
 static bool
-has_own_log(int fd)
+has_own_log(uint32_t file_system)
 {
     static const uint32_t one_log[] = {
         EXT4_SUPER_MAGIC, XFS_SUPER_MAGIC,       BTRFS_SUPER_MAGIC,
         TMPFS_MAGIC,      NFS_SUPER_MAGIC,       OVERLAYFS_SUPER_MAGIC,
         F2FS_SUPER_MAGIC, 0x65735546 /* FUSE */, 0x2fc12fc1 /* ZFS */};
-    struct statfs fs;
 
-    if (fstatfs(fd, &fs) < 0)
-        return true;
     for (size_t i = 0; i < sizeof one_log / sizeof one_log[0]; i++)
-        if ((uint32_t)fs.f_type == one_log[i])
+        if (file_system == one_log[i])
             return false;
     return true;
 }
@@ -99,6 +105,7 @@ static int
 measure_file(struct device *d, const struct stat *st)
 {
     uint32_t align = told_alignment(d->fd);
+    uint32_t file_system = file_system_of(d->fd);
 
     if (align == 0)
         align = tried_alignment(d->fd);
@@ -109,7 +116,8 @@ measure_file(struct device *d, const struct stat *st)
         st->st_blksize > 4096 ? (uint32_t)st->st_blksize : 4096;
     d->dev = st->st_dev;
     d->inode = st->st_ino;
-    d->own_log = has_own_log(d->fd);
+    d->own_log = has_own_log(file_system);
+    d->local_locks = !d->own_log && file_system != NFS_SUPER_MAGIC;
     d->facts.view.cache = VIEW_CACHE_VOLATILE;
     d->facts.view.flush = VIEW_FLUSH_NATIVE;
     d->size = whole_blocks(d, st);
@@ -366,7 +374,8 @@ device_open(const char *path, bool readonly, unsigned host)
     if (!d)
         return NULL;
     d->refs = 1;
-    d->uevents_fd = -1;
+    d->uevents_fd = d->write_fd = -1;
+    d->local_locks = true;
     d->readonly = readonly;
     d->helper_name = helper_name(path);
     d->fd =
@@ -377,6 +386,32 @@ device_open(const char *path, bool readonly, unsigned host)
     device_put(d);
     errno = -err;
     return NULL;
+}
+
+static bool
+is_same_node(int fd, int other)
+{
+    struct stat a, b;
+
+    return fstat(fd, &a) == 0 && fstat(other, &b) == 0 &&
+           a.st_dev == b.st_dev && a.st_ino == b.st_ino &&
+           a.st_rdev == b.st_rdev;
+}
+
+void
+device_open_writer(struct device *d, const char *path)
+{
+    struct device again = {.helper_name = d->helper_name};
+    int fd;
+
+    if (d->readonly || !d->local_locks)
+        return;
+    fd = helper_is_used() ? open_by_helper(&again)
+                          : open_direct(path, &again.readonly);
+    if (fd >= 0 && !again.readonly && is_same_node(d->fd, fd))
+        d->write_fd = fd;
+    else if (fd >= 0)
+        close(fd);
 }
 
 struct device *
@@ -393,6 +428,8 @@ device_put(struct device *d)
         return;
     if (d->fd >= 0)
         close(d->fd);
+    if (d->write_fd >= 0)
+        close(d->write_fd);
     if (d->uevents_fd >= 0)
         close(d->uevents_fd);
     free(d);

@@ -31,6 +31,7 @@ struct device {
     bool write_protected; /* the kernel said so */
     bool multipath;       /* a dm-multipath map */
     bool nvme;            /* an NVMe namespace with paths below it */
+    bool local_locks; /* record locks on it involve no other host */
     bool own_log; /* a file whose allocations only this host can flush */
     dev_t dev;    /* of a block device itself, of a file its file system */
     ino_t inode;
@@ -53,6 +54,11 @@ struct device {
     atomic_bool no_nowait; /* RWF_NOWAIT: requests go to threads at once */
     atomic_bool no_punch, no_discard, no_zero_range;
 
+    /* For lun/block/base/locks.h. */
+    int write_fd; /* a second description, only for writes; or -1 */
+    atomic_bool has_twins;
+    struct device *next;
+
     atomic_uint refs;
 };
 
@@ -64,6 +70,10 @@ struct device {
  * owns:    the caller holds the first reference
  */
 struct device *device_open(const char *path, bool readonly, unsigned host);
+
+/* device_open_writer - set d->write_fd, before d is shared.  It stays -1 if d is
+ * read-only, lacks local_locks, or path cannot be opened again.  May block. */
+void device_open_writer(struct device *d, const char *path);
 
 /* device_get, device_put - references; putting NULL is fine. */
 struct device *device_get(struct device *d);

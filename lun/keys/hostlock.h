@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The locks of a host's processes for one LUN: one that all share, for its
- * registration, and one of each, which outlives it as long as what it sent
- * is in the kernel. */
+ * registration, and one of each.  A write can outlast them:
+ * lun/block/base/locks.h. */
 #ifndef DETOUR_LUN_HOSTLOCK_H
 #define DETOUR_LUN_HOSTLOCK_H
 
@@ -43,7 +43,7 @@ void hostlock_drop(const struct hostlock *l);
 
 /* hostlock_held - for each of n LUNs: does anybody hold RUNDIR/LUN.lock?
  *
- * Also one that has died, as long as I/O of it is in the kernel; these are not
+ * Before Linux 7.4, also one that has died with I/O in the kernel; these are not
  * seen from within a PID namespace: locks_show() in fs/locks.c.  Who asks needs
  * no right to open the files.
  *

@@ -16,6 +16,7 @@
 
 #include "common/file/shared.h"
 #include "common/log.h"
+#include "common/submitters.h"
 #include "common/nbd/nbd.h"
 #include "common/thread.h"
 #include "common/control/unix_socket.h"
@@ -411,7 +412,7 @@ serve(void *unused)
     front_run(&s.front);
     if (!s.front.stops) { /* clients would wait for ever */
         log_error("%s cannot be served: exiting, to be restarted", s.path);
-        _exit(EXIT_FAILURE);
+        submitters_exit(EXIT_FAILURE);
     }
     close_all();
     free_finished();

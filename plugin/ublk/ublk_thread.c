@@ -29,6 +29,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/submitters.h"
 #include "lun/arena.h"
 #include "lun/buffers.h"
 #include "plugin/front/front.h"
@@ -214,7 +215,7 @@ restart(const struct ublk_thread *t, const char *what, int error)
 {
     log_error("/dev/ublkb%u: %s: %s: exiting, to be restarted",
               t->queue->device.number, what, strerror(error));
-    _exit(EXIT_FAILURE);
+    submitters_exit(EXIT_FAILURE);
 }
 
 /* A write's data from a deep device, or a read's data to it. */

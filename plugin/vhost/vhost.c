@@ -17,6 +17,7 @@
 #include "common/file/shared.h"
 #include "common/limit.h"
 #include "common/log.h"
+#include "common/submitters.h"
 #include "common/thread.h"
 #include "plugin/front/listeners.h"
 #include "plugin/front/selinux.h"
@@ -49,7 +50,7 @@ void
 vhost_give_up(const char *why)
 {
     log_error("vhost=%s: %s", vhost.opt.path, why);
-    _exit(EXIT_FAILURE);
+    submitters_exit(EXIT_FAILURE);
 }
 
 /* ---- the connection ------------------------------------------------------ */

@@ -57,7 +57,7 @@ exit_in_time(void *flushes)
     do
         sleep_for(STOP_LIMIT);
     while (flushes && flushes_in_flight(flushes) && now < until);
-    process_exit(0);
+    ring_exit_process(0);
 }
 
 static bool
@@ -105,7 +105,7 @@ run_plugin(void *arg)
     __wrap_control_stop(control);
     sleep_for(dice(100 * MS));
     router_hand_over(s->router);
-    process_exit(0);
+    ring_exit_process(0);
 }
 
 /* ---- proxy ---- */
@@ -148,7 +148,7 @@ run_proxy(void *arg)
     spawn(current, exit_in_time, NULL);
     if (server_stop(server, clock_ms() + 1500))
         server_destroy(server, clock_ms() + 200);
-    process_exit(0);
+    ring_exit_process(0);
 }
 
 STUB(ballast_make_room, false);
@@ -216,7 +216,7 @@ run_detourctl(void *line)
     while ((argv[argc] = strsep(&rest, " ")))
         argc++;
     optind = 0;
-    process_exit(detourctl_main(argc, argv));
+    ring_exit_process(detourctl_main(argc, argv));
 }
 
 STUB(json_set_alloc_funcs, 0);

@@ -66,7 +66,8 @@ static struct setting {
      {{0, 1}, {1, 1}}, .words = {"service-time", "round-robin"}},
     {SETTING(alua, "one controller owns the LUN")
      {{0, 10}, {1, 4}, {2, 1}}, .words = {"no", "optimized", "standby"}},
-    {SETTING(io_uring, "is available") {{1, 3}, {0, 1}}, NO_YES},
+    {SETTING(io_uring, "is available; 7.4: with that kernel's rules for an exit")
+     {{1, 3}, {2, 3}, {0, 2}}, .words = {"no", "yes", "7.4"}},
     {SETTING(pr_ioctls, "Linux has IOC_PR_READ_KEYS")
      {{1, 1}, {0, 1}}, NO_YES},
     {SETTING(noop_s, "until Linux drops a silent connection")

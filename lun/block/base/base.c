@@ -1,12 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* References, threads and notifications that all parts of the backend use. */
-#include <errno.h>
-
-#include "common/rules.h"
 #include "common/thread.h"
 #include "lun/block/base/base.h"
-
-#define SUCCEED_AGAIN_MS 20 /* between tries of the predecessor's lock */
 
 struct block *
 block_get(struct block *b)
@@ -73,25 +68,4 @@ block_device(struct block *b)
 {
     SCOPED_LOCK(&b->lock);
     return b->device && !b->other ? device_get(b->device) : NULL;
-}
-
-/* One thread at a time: a try in vain lets go of both files, and so of what
- * another thread has just taken. */
-int
-block_succeed(struct block *b, uint64_t deadline_ms)
-{
-    SCOPED_LOCK(&b->lock);
-    while (b->preceded) {
-        uint64_t again_ms = clock_ms() + SUCCEED_AGAIN_MS;
-        int err = rule_kept(RULE_PREDECESSOR)
-                      ? hostlock_exclusive(&b->lock_of_process, 0)
-                      : 0;
-
-        if (err && (err != -ETIMEDOUT || clock_ms() >= deadline_ms))
-            return err;
-        b->preceded = err != 0;
-        if (err)
-            wait_cond(&b->moved, &b->lock, MIN(again_ms, deadline_ms));
-    }
-    return 0;
 }

@@ -2,6 +2,7 @@
 /* The lowest layer of the block backend: the state that all layers share.
  *
  *   base.c      references, threads and notifications
+ *   locks.h     the locks of the host's processes
  *   job.h       calls that may hang; map_job.h: those for device mapper
  *   path_set.h  lists of paths
  *   cohort.h    counts the requests in flight by their age
@@ -19,6 +20,7 @@
 #include "lun/backend.h"
 #include "lun/block/base/cohort.h"
 #include "lun/block/base/job.h"
+#include "lun/block/base/locks.h"
 #include "lun/block/base/path_set.h"
 #include "lun/disk/device.h"
 #include "lun/keys/hostlock.h"
@@ -44,6 +46,7 @@ struct block {
     /* none without rundir */
     struct hostlock lock_of_host;    /* shared by the host's processes */
     struct hostlock lock_of_process; /* of those with our name */
+    struct block_locks locks;        /* their twins on the device */
     char *statedir;                  /* NULL with LUN_FENCE_DRAIN */
     bool wants_path_fence;
     struct job_group *jobs, *identity_jobs;
@@ -59,7 +62,8 @@ struct block {
     /* lun_register's own: claim.h; -1: none yet */
     int claim;
     bool told_claimed;
-    bool many_paths; /* the keeper has logged that there are too many */
+    bool told_preceded; /* by the keeper */
+    bool many_paths;    /* the keeper has logged that there are too many */
 
     atomic_uint refs;
     atomic_uint inflight;
@@ -93,7 +97,7 @@ struct block {
     unsigned threads; /* of the backend, all kinds */
     unsigned orphans, orphan_reads;
     bool preceded; /* by a process whose writes may be in the kernel still:
-                      lock_of_process is not held yet; never set again */
+                      see block_succeed; never set again */
 };
 
 struct block *block_get(struct block *b);
@@ -120,12 +124,5 @@ void block_leave(struct block *b);
 /* block_device - a reference on the device; NULL: there is none now, or it is
  * another volume. */
 struct device *block_device(struct block *b);
-
-/* block_succeed - wait until what a predecessor of our name left in the kernel
- * has come back; deadline_ms as hostlock_exclusive's.  No lock.
- *
- * errors:  -ETIMEDOUT, or what flock gave
- */
-int block_succeed(struct block *b, uint64_t deadline_ms);
 
 #endif

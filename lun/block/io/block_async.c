@@ -11,10 +11,9 @@
  * wait here in order of arrival, and can still be taken back.  One thread
  * submits the reads with Linux AIO, and the reaper collects them.
  *
- * Writes never use AIO; they go on to workers.  A killed process must keep its
- * locks until its writes have completed.  AIO is awaited by whoever drops the
- * last reference on the memory (exit_aio() in __mmput(), kernel/fork.c).  That
- * may be a reader of /proc/PID, and then the locks would be released early. */
+ * Writes never use AIO; they go on to workers.  AIO can outlast the process and its
+ * lock files: it is awaited by whoever drops the last reference on the memory
+ * (exit_aio() in __mmput(), kernel/fork.c), which may be a reader of /proc/PID. */
 #include <errno.h>
 #include <linux/aio_abi.h>
 #include <sys/syscall.h>

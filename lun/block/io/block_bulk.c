@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/submitters.h"
 #include "lun/block/io/io_impl.h"
 #include "lun/disk/quirk.h"
 #include "lun/wall_clock.h"
@@ -206,20 +207,22 @@ discard(const struct block_request *r, uint64_t count)
 static bool
 discard_without_lock(const struct block_request *r, uint64_t count, int *err)
 {
+    int fd = block_write_fd(r->q->b, r->device);
     struct io_uring ring;
     struct io_uring_sqe *sqe;
     struct io_uring_cqe *cqe;
 
-    if (io_uring_queue_init(1, &ring, 0) < 0)
+    if (fd < 0 || io_uring_queue_init(1, &ring, 0) < 0)
         return false;
+    submitters_join();
     sqe = io_uring_get_sqe(&ring);
-    io_uring_prep_rw(IORING_OP_URING_CMD, sqe, r->device->fd, NULL, 0, 0);
+    io_uring_prep_rw(IORING_OP_URING_CMD, sqe, fd, NULL, 0, 0);
     sqe->flags = IOSQE_ASYNC; /* dm-multipath refuses REQ_NOWAIT */
     sqe->cmd_op = URING_CMD_DISCARD;
     sqe->addr = r->io.offset + r->done;
     sqe->addr3 = count;
     *err = -EOPNOTSUPP;
-    if (block_ring_keep_locks(r->q->b, &ring) == 0 &&
+    if (block_ring_register(r->q->b, &ring) == 0 &&
         io_uring_submit(&ring) == 1) {
         while (io_uring_wait_cqe(&ring, &cqe) < 0)
             usleep(1000);

@@ -17,6 +17,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/rules.h"
+#include "common/submitters.h"
 #include "lun/block/io/io_impl.h"
 #include "lun/block/key/key.h"
 #include "lun/buffers.h"
@@ -30,8 +31,14 @@
  * finish does, and wake_fd tells. */
 
 #define RING_ENTRIES 128
-#define SLOT_DEVICE  0 /* of the ring's registered files; then the locks' */
 #define DATA_WAKE    0 /* user_data of the poll on wake_fd */
+
+/* A ring's first registered files. */
+enum {
+    SLOT_READS, /* and flushes */
+    SLOT_WRITES,
+    DEVICE_SLOTS
+};
 
 /* Kernel threads that submit for an owner.  One takes a whole batch for one
  * wake-up; by default the kernel would start up to four for each CPU. */
@@ -49,20 +56,31 @@ block_rings_in_order(void)
 #endif
 }
 
-/* The ring's file table keeps the locks' open file descriptions, and so the
- * flocks of a killed process, until the ring's last request has come back:
- * io_ring_ctx_free() in io_uring/io_uring.c.  (A worker stuck in the kernel
- * keeps the process' own descriptors open just as long.) */
+/* The lock files are there for processes of 0.5.0 and earlier, which know no twins.
+ * Before Linux 7.4, the table keeps them until the ring's last request has
+ * completed: io_ring_ctx_free() in io_uring/io_uring.c. */
 int
-block_ring_keep_locks(const struct block *b, struct io_uring *ring)
+block_ring_register(const struct block *b, struct io_uring *ring)
 {
     const int files[] = {
-        [SLOT_DEVICE] = -1,        b->lock_of_host.fds[0],
-        b->lock_of_host.fds[1],    b->lock_of_process.fds[0],
-        b->lock_of_process.fds[1],
+        [SLOT_READS] = -1,         [SLOT_WRITES] = -1,
+        b->lock_of_host.fds[0],    b->lock_of_host.fds[1],
+        b->lock_of_process.fds[0], b->lock_of_process.fds[1],
     };
 
     return io_uring_register_files(ring, files, sizeof files / sizeof *files);
+}
+
+/* errors:  -errno */
+static int
+fill_slots(struct block_queue *q, int read_fd, int write_fd)
+{
+    int fds[DEVICE_SLOTS] = {[SLOT_READS] = read_fd, [SLOT_WRITES] = write_fd};
+    int n = io_uring_register_files_update(&q->ring, 0, fds, DEVICE_SLOTS);
+
+    if (n < 0)
+        return n;
+    return n == DEVICE_SLOTS ? 0 : -ENOMEM;
 }
 
 static int
@@ -87,7 +105,7 @@ make_ring(struct block_queue *q)
         !(q->ring.features & IORING_FEAT_NODROP))
         err = -ENOSYS; /* before Linux 5.11 */
     else
-        err = block_ring_keep_locks(q->b, &q->ring);
+        err = block_ring_register(q->b, &q->ring);
     /* Linux before 5.15 refuses the limit, and gets no ring.  A queue moves
      * between threads, and 5.12 and 5.13 hold back the completions of a thread
      * that has exited: io_req_task_work_add_fallback() in fs/io_uring.c. */
@@ -529,15 +547,13 @@ static int
 follow_device_locked(struct block_queue *q)
 {
     unsigned generation = q->b->generation;
-    int none = -1;
 
     if (q->device && q->generation == generation)
         return 0;
     /* what was meant for the old one must not reach the slot's new one
      * before it is known to be the same LUN */
     send_unsent(q);
-    if (q->has_ring && !q->slot_empty &&
-        io_uring_register_files_update(&q->ring, SLOT_DEVICE, &none, 1) < 0)
+    if (q->has_ring && !q->slot_empty && fill_slots(q, -1, -1) < 0)
         return -ENOLINK;
     q->slot_empty = true;
     device_put(q->device);
@@ -551,9 +567,11 @@ follow_device_locked(struct block_queue *q)
 static bool
 ring_is_ready_locked(struct block_queue *q)
 {
+    const struct device *d = q->device;
+
     if (q->has_ring && q->slot_empty && q->in_async == 0)
-        q->slot_empty = io_uring_register_files_update(&q->ring, SLOT_DEVICE,
-                                                       &q->device->fd, 1) < 0;
+        q->slot_empty =
+            fill_slots(q, d->fd, q->b->locks.used ? d->write_fd : d->fd) < 0;
     return q->has_ring && !q->slot_empty;
 }
 
@@ -563,10 +581,10 @@ prepare_transfer(struct io_uring_sqe *sqe, const struct block_request *r)
     const struct lun_io *io = &r->io;
 
     if (io->op == LUN_READ)
-        io_uring_prep_read(sqe, SLOT_DEVICE, io->data, (unsigned)io->count,
+        io_uring_prep_read(sqe, SLOT_READS, io->data, (unsigned)io->count,
                            io->offset);
     else
-        io_uring_prep_write(sqe, SLOT_DEVICE, io->data, (unsigned)io->count,
+        io_uring_prep_write(sqe, SLOT_WRITES, io->data, (unsigned)io->count,
                             io->offset);
     sqe->rw_flags = r->shares ? 0 : RWF_NOWAIT;
     if (io->op == LUN_WRITE && (io->flags & LUN_FUA))
@@ -576,12 +594,16 @@ prepare_transfer(struct io_uring_sqe *sqe, const struct block_request *r)
 static bool
 put_in_ring_locked(struct block_queue *q, struct block_request *r)
 {
-    struct io_uring_sqe *sqe = get_sqe(q);
+    struct io_uring_sqe *sqe;
 
+    if (r->io.op == LUN_WRITE && block_write_fd(q->b, q->device) < 0)
+        return false;
+    sqe = get_sqe(q);
     if (!sqe)
         return false;
+    submitters_join();
     if (r->io.op == LUN_FLUSH)
-        io_uring_prep_fsync(sqe, SLOT_DEVICE, IORING_FSYNC_DATASYNC);
+        io_uring_prep_fsync(sqe, SLOT_READS, IORING_FSYNC_DATASYNC);
     else
         prepare_transfer(sqe, r);
     sqe->flags |= IOSQE_FIXED_FILE | (is_async(r) ? IOSQE_ASYNC : 0);

@@ -70,7 +70,7 @@ struct block_queue {
     pthread_mutex_t lock;
     /* guarded by lock; the submission side of ring is the owner's */
     struct io_uring ring;
-    struct device *device; /* registered in ring's slot 1; or NULL */
+    struct device *device; /* registered in the ring; or NULL */
     unsigned generation;
     bool slot_empty;         /* device is not registered yet */
     unsigned in_async;       /* of in_ring: with IOSQE_ASYNC */
@@ -140,12 +140,11 @@ block_list_take(struct block_list *l)
  * at an old one's address for the same memory. */
 void block_rings_in_order(void);
 
-/* block_ring_keep_locks - if the process is killed, its locks last until the
- * ring's requests have completed.  Every ring that writes needs this.
+/* block_ring_register - create the file table.  Every ring that writes needs it.
  *
  * errors:  -errno
  */
-int block_ring_keep_locks(const struct block *b, struct io_uring *ring);
+int block_ring_register(const struct block *b, struct io_uring *ring);
 
 /* block_queue_drain_locked - take what is finished out of the ring.
  *

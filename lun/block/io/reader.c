@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <poll.h>
 
+#include "common/submitters.h"
 #include "lun/block/io/io_impl.h"
 
 static bool
@@ -16,6 +17,7 @@ submit(struct reader *r, int fd, const struct iovec *v, off_t offset)
     if (!r->has_ring && io_uring_queue_init(1, &r->ring, 0) < 0)
         return false;
     r->has_ring = true;
+    submitters_join();
     sqe = io_uring_get_sqe(&r->ring);
     io_uring_prep_read(sqe, fd, v->iov_base, (unsigned)v->iov_len,
                        (uint64_t)offset);

@@ -173,7 +173,7 @@ static int
 read_keys(struct block *b, struct key_actions *x, const struct key_action *a,
           struct key_result *r)
 {
-    int err = hostlock_shared(&b->lock_of_host, a->deadline_ms);
+    int err = block_host_shared(b, a->deadline_ms);
 
     if (!err)
         err = read_files(b, r);
@@ -220,7 +220,7 @@ compare_epoch(const struct block *b, uint64_t key)
 static int
 announce(struct block *b, uint64_t *key, uint64_t deadline_ms)
 {
-    int err = hostlock_shared(&b->lock_of_host, deadline_ms);
+    int err = block_host_shared(b, deadline_ms);
 
     if (!err)
         err = compare_epoch(b, *key);
@@ -231,7 +231,7 @@ announce(struct block *b, uint64_t *key, uint64_t deadline_ms)
 static int
 lock_exclusively(struct block *b, const struct key_action *a)
 {
-    int busy = hostlock_exclusive(&b->lock_of_host, 0);
+    int busy = block_host_exclusive(b, 0);
     uint64_t key = a->key;
     int err = busy && (a->options & KEY_ANNOUNCE)
                   ? announce(b, &key, a->deadline_ms)
@@ -240,8 +240,7 @@ lock_exclusively(struct block *b, const struct key_action *a)
     while (!err && busy == -ETIMEDOUT && clock_ms() < a->deadline_ms) {
         uint64_t until_ms = clock_ms() + EPOCH_EVERY_MS;
 
-        busy =
-            hostlock_exclusive(&b->lock_of_host, MIN(until_ms, a->deadline_ms));
+        busy = block_host_exclusive(b, MIN(until_ms, a->deadline_ms));
         err = compare_epoch(b, key);
     }
     return err ? err : busy;
@@ -475,7 +474,7 @@ retire(struct block *b, struct key_actions *x, const struct key_action *a,
         !lun_get_keys(b->lun, &x->keys) || !x->keys.reserved ||
         !block_pr_needs_reset(b, a->deadline_ms))
         return -ECANCELED;
-    err = hostlock_exclusive(&b->lock_of_host, a->deadline_ms);
+    err = block_host_exclusive(b, a->deadline_ms);
     if (!err)
         err = key_of_epoch(b, key);
     if (!err && (!key_among(x->keys.keys, x->keys.n, *key) ||

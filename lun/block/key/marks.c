@@ -19,6 +19,6 @@ block_drop_lock_locked(struct block *b)
     if (!b->drop_lock || b->orphans > 0 || key_owner_view(b->key).needs_lock)
         return;
     block_key_mark_locked(b, 0);
-    hostlock_drop(&b->lock_of_host);
+    block_host_drop(b);
     b->drop_lock = false;
 }

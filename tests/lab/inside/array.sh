@@ -196,6 +196,7 @@ another_volume() {
     answered a new 60000
 }
 
+[[ ${BASH_SOURCE[0]} == "$0" ]] || return 0 # another scenario wants only the array
 lab_up
 A_DISKS=$(disks a)
 is "a has two paths" "$(wc -w <<<"$A_DISKS")" 2

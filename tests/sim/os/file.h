@@ -3,6 +3,7 @@
 #ifndef DETOUR_TESTS_SIM_OS_FILE_H
 #define DETOUR_TESTS_SIM_OS_FILE_H
 
+#include <fcntl.h>
 #include <poll.h>
 #include <sys/stat.h>
 
@@ -18,6 +19,7 @@ struct file_type {
                      int flags);
     int (*sync)(struct file *f);
     int (*ioctl)(struct file *f, unsigned long request, void *arg);
+    int (*lock)(struct file *f, int command, struct flock *range); /* F_OFD_* */
     void (*stat)(struct file *f, struct stat *st);
     void (*release)(struct file *f); /* NULL: free() */
 };

@@ -119,9 +119,12 @@ release_file(struct file *f)
     free(f);
 }
 
+static int lock_range(struct file *f, int command, struct flock *l);
+
 static const struct file_type type = {.read = read_file,
                                       .write = write_file,
                                       .sync = sync_file,
+                                      .lock = lock_range,
                                       .stat = stat_file,
                                       .release = release_file};
 
@@ -193,8 +196,9 @@ REPLACE(int, flock, int fd, int operation)
 
 /* An open file has one range at most. */
 static int
-lock_range(struct open_file *own, int command, struct flock *l)
+lock_range(struct file *f, int command, struct flock *l)
 {
+    struct open_file *own = (struct open_file *)f;
     off_t end = l->l_len ? l->l_start + l->l_len : INT32_MAX;
     const struct open_file *o;
 
@@ -223,8 +227,8 @@ REPLACE(int, fcntl, int fd, int command, ...)
         return -1;
     if (command == F_DUPFD_CLOEXEC)
         return file_install(f, f->type);
-    if (f->type == &type && (command == F_OFD_GETLK || command == F_OFD_SETLK))
-        return lock_range((struct open_file *)f, command,
-                          NEXT_ARGUMENT(command, struct flock *));
+    if (f->type->lock && (command == F_OFD_GETLK || command == F_OFD_SETLK))
+        return f->type->lock(f, command,
+                             NEXT_ARGUMENT(command, struct flock *));
     return command == F_GETFL ? O_RDWR : 0;
 }

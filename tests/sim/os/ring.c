@@ -22,10 +22,20 @@ struct ring {
 };
 
 struct ring_request {
+    LIST_ENTRY(ring_request) entry;
+    struct thread *sender; /* NULL: it has exited */
     struct ring *ring;
     struct file *file;
     struct io_uring_sqe sqe;
 };
+
+static LIST_HEAD(, ring_request) in_flight;
+
+static bool
+is_7_4(void)
+{
+    return site.io_uring == 2;
+}
 
 static int
 ring_events(struct file *f)
@@ -36,7 +46,8 @@ ring_events(struct file *f)
 }
 
 /* Registered files, and so their locks, last until the last request has ended:
- * io_ring_ctx_free() in io_uring/io_uring.c. */
+ * io_ring_ctx_free() in io_uring/io_uring.c.  Linux 7.4 drops them when the ring is
+ * closed: io_ring_ctx_wait_and_kill().  A request then keeps only its own file. */
 static void
 ring_release(struct file *f)
 {
@@ -44,7 +55,8 @@ ring_release(struct file *f)
 
     for (size_t i = 0; i < SLOTS; i++)
         file_put(r->slots[i]);
-    free(r);
+    if (!is_7_4()) /* or a request may still complete */
+        free(r);
 }
 
 static const struct file_type ring_type = {.events = ring_events,
@@ -160,7 +172,10 @@ run_request(void *arg)
     cqe->res = result < 0 ? -errno : (int)result;
     file_changed(&r->file);
     file_put(q->file);
-    file_put(&r->file);
+    if (!is_7_4())
+        file_put(&r->file);
+    LIST_REMOVE(q, entry);
+    wake(&in_flight);
     free(q);
     return NULL;
 }
@@ -179,11 +194,53 @@ REPLACE(int, io_uring_submit, struct io_uring *u)
                                                   : file_of(q->sqe.fd, NULL);
         if (q->file)
             q->file->refs++;
-        r->file.refs++;
+        r->file.refs += !is_7_4();
+        q->sender = thread_self();
+        LIST_INSERT_HEAD(&in_flight, q, entry);
         spawn(current->host->kernel, run_request, q);
     }
     return n;
 }
+
+static bool
+has_requests(const struct thread *t)
+{
+    const struct ring_request *q;
+
+    LIST_FOREACH(q, &in_flight, entry)
+        if (q->sender == t)
+            return true;
+    return false;
+}
+
+/* io_uring_cancel_generic() in Linux 7.4's io_uring/cancel.c */
+void
+ring_exit_thread(void)
+{
+    struct ring_request *q;
+
+    kernel_enter();
+    while (is_7_4() && current->state == PROCESS_KILLED &&
+           has_requests(thread_self()))
+        wait_on(&in_flight, NEVER);
+    LIST_FOREACH(q, &in_flight, entry)
+        if (q->sender == thread_self())
+            q->sender = NULL;
+}
+
+void
+ring_exit_process(int status)
+{
+    struct ring_request *q;
+
+    LIST_FOREACH(q, &in_flight, entry)
+        if (q->ring->owner == current)
+            q->sender = NULL;
+    process_exit(status);
+}
+
+STUB(submitters_join, 0);
+STUB(submitters_exit, (ring_exit_process(1), 0));
 
 static int
 await_completion(struct ring *r, struct io_uring_cqe **cqe, uint64_t until)

@@ -246,6 +246,8 @@ run_threads(void)
             obey_signals();
             self->value = self->main(self->value);
         }
+        if (current->globals)
+            ring_exit_thread();
         self->process = NULL;
         if (--current->threads == 0 && current->globals) {
             file_close_all(current);

@@ -50,6 +50,11 @@ bool process_exists(int pid);
 void process_kill(struct process *p);
 _Noreturn void process_exit(int status);
 
+/* ring_exit_thread - what io_uring does when the current thread exits.
+ * ring_exit_process - process_exit as in common/submitters.h. */
+void ring_exit_thread(void);
+_Noreturn void ring_exit_process(int status);
+
 /* process_power_off - end every thread of the host. */
 void process_power_off(const struct host *h);
 

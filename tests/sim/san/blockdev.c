@@ -16,6 +16,16 @@ struct blockdev {
     struct node node;
 };
 
+/* A read lock on one byte, for as long as its file is open. */
+struct byte_lock {
+    LIST_ENTRY(byte_lock) entry;
+    const struct file *file;
+    const struct process *kernel;
+    off_t byte;
+};
+
+static LIST_HEAD(, byte_lock) byte_locks;
+
 static struct node
 node_of(const struct file *f)
 {
@@ -124,11 +134,66 @@ stat_blocks(struct file *f, struct stat *st)
     st->st_rdev = d.path ? path_dev(d.path, d.lun) : makedev(MAP_MAJOR, d.lun);
 }
 
+/* byte: negative for all */
+static void
+unlock_bytes(const struct file *f, off_t byte)
+{
+    for (struct byte_lock *l = LIST_FIRST(&byte_locks), *next; l; l = next) {
+        next = LIST_NEXT(l, entry);
+        if (l->file == f && (byte < 0 || l->byte == byte)) {
+            LIST_REMOVE(l, entry);
+            free(l);
+        }
+    }
+}
+
+static bool
+is_locked_by_other(const struct file *f, off_t byte)
+{
+    const struct byte_lock *l;
+
+    LIST_FOREACH(l, &byte_locks, entry)
+        if (l->file != f && l->kernel == current->host->kernel &&
+            l->byte == byte && node_of(l->file).lun == node_of(f).lun)
+            return true;
+    return false;
+}
+
+static int
+lock_byte(struct file *f, int command, struct flock *range)
+{
+    struct byte_lock *l;
+
+    if (command == F_OFD_GETLK) {
+        range->l_type =
+            is_locked_by_other(f, range->l_start) ? F_RDLCK : F_UNLCK;
+        return 0;
+    }
+    unlock_bytes(f, range->l_start);
+    if (range->l_type == F_UNLCK)
+        return 0;
+    l = NEW(struct byte_lock);
+    l->file = f;
+    l->kernel = current->host->kernel;
+    l->byte = range->l_start;
+    LIST_INSERT_HEAD(&byte_locks, l, entry);
+    return 0;
+}
+
+static void
+release_blocks(struct file *f)
+{
+    unlock_bytes(f, -1);
+    free(f);
+}
+
 static const struct file_type type = {.read = read_blocks,
                                       .write = write_blocks,
                                       .sync = flush_blocks,
                                       .ioctl = control_blocks,
-                                      .stat = stat_blocks};
+                                      .lock = lock_byte,
+                                      .stat = stat_blocks,
+                                      .release = release_blocks};
 
 REPLACE(int, fallocate, int fd, int mode UNUSED, off_t at, off_t size)
 {

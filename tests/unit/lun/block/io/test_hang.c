@@ -888,6 +888,71 @@ test_successor_waits_for_its_predecessor_loop(void **state)
     successor_waits_for_its_predecessor(true, false);
 }
 
+/* fake_pr.h knows its disks by their names. */
+static const char *
+loop_as_disk(void)
+{
+    static char path[300];
+    struct stat loop;
+    int fd;
+
+    assert_int_equal(stat(device(true), &loop), 0);
+    snprintf(path, sizeof path, "%s/disk1", fixture_dir);
+    fd = mknod(path, S_IFBLK | 0600, loop.st_rdev) < 0 ? -1
+                                                       : open(path, O_RDONLY);
+    if (fd < 0)
+        skip_because("needs device nodes in the temporary directory");
+    close(fd);
+    return path;
+}
+
+/* Linux 7.4 frees the lock files when the process exits.  A process of another
+ * name waits only because it needs a new key. */
+static void
+waits_without_lock_files(const char *process, bool crashed)
+{
+    const char *path = loop_as_disk();
+    struct lun_options opt = fixture_options(path);
+    struct writer w;
+    char command[300];
+    struct lun *l;
+
+    if (no_ring)
+        skip_because("a write in a system call keeps its process");
+    w = start_writer(path);
+    kill_writer(&w, true);
+    snprintf(command, sizeof command, "rm '%s'/*.lock '%s'/*.held", fixture_dir,
+             fixture_dir);
+    assert_int_equal(system(command), 0);
+    if (process) {
+        opt.process = process;
+        opt.fence = LUN_FENCE_PR;
+        fake_reset();
+    }
+    opt.spoiled = crashed;
+    l = fixture_lun(&opt);
+    assert_int_equal(lun_register(l, clock_ms() + 300), -ETIMEDOUT);
+    assert_int_equal(status_of(l).orphans, crashed);
+    let_writer_go(&w, true);
+    eventually(lun_register(l, soon()) == 0);
+    assert_int_equal(byte_at(8192), 0xAB);
+    lun_destroy(l, soon());
+}
+
+static void
+test_successor_waits_for_the_lock_on_the_device(void **state)
+{
+    (void)state;
+    waits_without_lock_files(NULL, true);
+}
+
+static void
+test_new_key_waits_for_the_lock_on_the_device(void **state)
+{
+    (void)state;
+    waits_without_lock_files("another", false);
+}
+
 static int
 setup(void **state)
 {
@@ -940,6 +1005,8 @@ main(void)
         test(test_successor_waits_for_its_predecessor_file),
         test(test_successor_waits_though_the_locks_were_removed),
         test(test_successor_waits_for_its_predecessor_loop),
+        test(test_successor_waits_for_the_lock_on_the_device),
+        test(test_new_key_waits_for_the_lock_on_the_device),
         multipath(test_many_reads_take_no_thread_each),
         multipath(test_writes_over_the_cap_are_never_sent),
         multipath(test_large_request_at_the_cap_is_not_passed),
