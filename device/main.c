@@ -21,6 +21,7 @@
 #include <sys/ioctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
+#include <sys/utsname.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -29,6 +30,7 @@
 #include "common/config/config_value.h"
 #include "common/daemon.h"
 #include "common/file/device_record.h"
+#include "common/kernel.h"
 #include "common/log.h"
 #include "common/memory.h"
 #include "common/control/shutdown.h"
@@ -76,6 +78,7 @@ struct device {
     const struct driver *driver;
     char mark[80]; /* the driver's; udev makes its link of it */
     int number;    /* the driver's; -ENOENT: none; other -errno: unknown */
+    bool told_nbd; /* why the device that it tries to create is not ublk */
     bool told;     /* that the driver cannot tell of growth */
     /* the kernel's socket is served's; not so when another process made the
      * device, until that socket has ended */
@@ -193,27 +196,44 @@ driver_error(const struct device *d, int e)
                : strerror(-e);
 }
 
+/* returns: why driver = auto must not take ublk, or NULL */
+static const char *
+why_not_ublk(void)
+{
+    struct utsname system = {0};
+
+    uname(&system);
+    if (kernel_ublk_add_crashes(system.release))
+        return "this kernel can crash when it creates such a device";
+    if (!driver_ublk_is_complete())
+        return "it is not loaded, is too old, or lacks io_uring";
+    return NULL;
+}
+
 /* Returns the new device's number, or -errno. */
 static int
 create(struct device *d)
 {
     bool automatic = d->wanted == CONFIG_DRIVER_AUTO;
+    const char *why_nbd = automatic ? why_not_ublk() : NULL;
     int n;
 
-    if (automatic ? driver_ublk_is_complete()
-                  : d->wanted == CONFIG_DRIVER_UBLK) {
+    if (automatic ? !why_nbd : d->wanted == CONFIG_DRIVER_UBLK) {
         d->driver = &driver_ublk;
         n = d->driver->attach(d->mark, &d->served);
         /* A server that is still there has refused, as one with a filter does.
          * One that has exited says nothing about its successor. */
         if (n >= 0 || n == -EINTR || !automatic || !served_is_alive(&d->served))
             return n;
-        log_info("%s: cannot use the ublk driver with this plugin: %s. Using "
-                 "nbd.",
-                 d->name, driver_error(d, n));
+        why_nbd = driver_error(d, n);
     }
+    if (why_nbd && !d->told_nbd)
+        log_info("%s: cannot use the ublk driver: %s. Using nbd.", d->name,
+                 why_nbd);
     d->driver = &driver_nbd;
-    return d->driver->attach(d->mark, &d->served);
+    n = d->driver->attach(d->mark, &d->served);
+    d->told_nbd = n < 0;
+    return n;
 }
 
 /* Give our socket to the kernel: to the device that is there, or a new one. */

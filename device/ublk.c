@@ -41,7 +41,7 @@
 #define LET_GO_S 2 /* for a server to do so */
 
 #define DELETE_S   1 /* for UBLK_DELETE_WAIT */
-#define RECOVERY_S 5 /* for UBLK_END_RECOVERY */
+#define RECOVERY_S 5 /* for UBLK_END_RECOVERY and UBLK_ADD */
 
 /* What older drivers return for a command that they do not know. */
 #define KERNEL_ENOTSUPP 524
@@ -72,12 +72,13 @@ unanswered(int e)
 
 /* UBLK_DELETE_WAIT removes the device at once, but returns only when its last
  * user has closed it.  UBLK_END_RECOVERY waits for a server that may have
- * died.  Closing the ring interrupts these waits. */
+ * died.  Closing the ring interrupts these waits.  UBLK_ADD never returns if the
+ * kernel has crashed in it. */
 static int
 talk(int fd, uint32_t what, const struct ublk_order *o)
 {
     bool deletes = what == UBLK_DELETE_WAIT;
-    bool limited = deletes || what == UBLK_END_RECOVERY;
+    bool limited = deletes || what == UBLK_END_RECOVERY || what == UBLK_ADD;
     struct __kernel_timespec limit = {.tv_sec =
                                           deletes ? DELETE_S : RECOVERY_S};
     struct io_uring ring;
@@ -344,7 +345,10 @@ end(int n, const struct served_by *by)
 static int
 attach(const char *mark, struct served *s)
 {
-    struct ublk_info info = {
+    static struct ublk_info info; /* an order that has timed out may write it */
+    int n, e;
+
+    info = (struct ublk_info){
         .queues = 1,
         .depth = deep ? UBLK_DEEP : DEPTH,
         .max_io = MAX_IO,
@@ -352,8 +356,7 @@ attach(const char *mark, struct served *s)
         .flags = UBLK_RECOVERS | (deep ? UBLK_USER_COPY : 0),
         .mark = number_of(mark),
     };
-    int n, e = order(UBLK_ADD, -1, 0, &info, sizeof info);
-
+    e = order(UBLK_ADD, -1, 0, &info, sizeof info);
     if (e < 0)
         return e;
     n = (int)info.device;

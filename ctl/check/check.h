@@ -133,6 +133,9 @@ json_t *check_hidden(struct check *k, const struct config_lun *l,
                      const struct lvm *lvm, const struct lvm_volumes *v,
                      const json_t *links);
 
+/* check_kernel - known faults of the running kernel. */
+void check_kernel(struct check *k);
+
 /* check_lio - the iSCSI sessions below a device ("dm-3") of Linux's target. */
 void check_lio(struct check *k, const char *lun, const char *device);
 
@@ -158,7 +161,7 @@ void check_reader(struct check *k, const char *file);
 void check_certs(struct check *k);
 /* check_multipath - the settings of each LUN's multipath device. */
 void check_multipath(struct check *k);
-/* check_host - sysctls, transports, nbdkit. */
+/* check_host - the kernel, sysctls, transports, nbdkit. */
 void check_host(struct check *k);
 /* check_parts - the installed files, links and sockets that a VM needs. */
 void check_parts(struct check *k);

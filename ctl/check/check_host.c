@@ -166,6 +166,7 @@ check_host(struct check *k)
 {
     json_auto_t *parents = check_parents(k);
 
+    check_kernel(k);
     check_sysctls(k);
     for (size_t i = 0; i < sizeof transports / sizeof transports[0]; i++)
         check_transport(k, &transports[i], parents);

@@ -2,7 +2,7 @@
 /* Starts and stops the threads that serve a ublk device.  All serve, or none.
  *
  * The driver copes badly with a process that has fetched only some of the tags.
- * Linux before 7.1 never cancels these commands after a recovery, so the process
+ * Linux before 7.0.10 never cancels these commands after a recovery, so the process
  * cannot exit and no other one gets the device: ublk_mark_io_ready() and
  * ublk_cancel_cmd() in drivers/block/ublk_drv.c.  So the threads start in stages.
  * Whatever else can fail comes before the first fetch, and no thread leaves before
@@ -22,6 +22,7 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
+#include "common/kernel.h"
 #include "common/log.h"
 #include "common/scoped.h"
 #include "common/thread.h"
@@ -75,12 +76,13 @@ ublk_parse(const char *name, struct ublk_device *d)
     return strcmp(same, name) == 0;
 }
 
-/* Only root may ask the driver for UBLK_F_PER_IO_DAEMON, so the release decides. */
 unsigned
 ublk_count_threads(const struct ublk_device *d, unsigned wanted,
                    const char *release, unsigned processors)
 {
-    if (d->depth >= UBLK_DEEP || strverscmp(release, "6.16") < 0)
+    if (d->depth >= UBLK_DEEP || !kernel_ublk_has_threads(release))
+        return 1;
+    if (wanted == 0 && kernel_ublk_threads_can_block(release))
         return 1;
     if (wanted == 0)
         wanted = MIN(processors / PROCESSORS_PER_THREAD, USUAL_THREADS_MAX);

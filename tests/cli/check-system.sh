@@ -20,7 +20,7 @@ expect() {
     local found
     printf '%s\n' '[cluster]' name=c number=1 '[host h1]' number=1 \
         address=127.0.0.1 '[self]' "rundir=$DIR" "statedir=$DIR" \
-        "${more-}" '[lun vmstore]' "device=$device" >"$DIR/conf"
+        "${more-}" '[lun vmstore]' "device=$device" "${lun_keys-}" >"$DIR/conf"
     found=$("$BUILD/detourctl" --config "$DIR/conf" --sysroot "$ROOT" --json check "${@:3}" |
         jq -r --arg topic "$topic" \
             '.findings[] | select(.text | test($topic)) | .level + ": " + .text')
@@ -257,6 +257,18 @@ expect "ublk without io_uring" '^problem: .*freeze'
 put /proc/sys/kernel/io_uring_disabled 2
 detour_device nbd1000
 expect "nbd without it" '^warning: .*CPU time'
+
+topic='Linux [0-9]'
+on_kernel() {
+    put /proc/sys/kernel/osrelease "$1"
+    lun_keys=$2 expect "$1 with ${2//$'\n'/, }" "$3"
+}
+on_kernel 6.17.13-9-pve 'driver = ublk' '^warning: driver = ublk, but .* can crash'
+on_kernel 6.17.13-9-pve 'driver = auto' '^note: driver = auto selects nbd'
+on_kernel 6.17.2-1-pve $'driver = auto\nublk_threads = 4' '^warning: ublk_threads = 4, but'
+on_kernel 6.17.2-1-pve $'driver = nbd\nublk_threads = 4' ""
+on_kernel 7.3.11 $'driver = ublk\nublk_threads = 4' ""
+on_kernel 99.0.0 'driver = auto' '^note: Linux 99.0.0 is newer'
 
 topic='is on the SAN'
 # boots_from DIRECTORY MOUNTS - sdc is in that directory of /sys/devices.

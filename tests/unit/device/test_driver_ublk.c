@@ -32,6 +32,7 @@ static struct {
     int add_error, recovery_error, served_error, delete_error;
     int open_errno;
     bool in_use; /* UBLK_DELETE_WAIT and UBLK_END_RECOVERY do not return */
+    bool crashes; /* nor does UBLK_ADD */
     bool server_knows;
 } kernel;
 
@@ -193,8 +194,9 @@ __wrap_io_uring_submit_and_wait(struct io_uring *ring, unsigned n)
 
     assert_int_equal(sqe->opcode, IORING_OP_URING_CMD);
     memcpy(&o, sqe->cmd, sizeof o);
-    if ((what == UBLK_DELETE_WAIT || what == UBLK_END_RECOVERY) &&
-        kernel.in_use) {
+    if (((what == UBLK_DELETE_WAIT || what == UBLK_END_RECOVERY) &&
+         kernel.in_use) ||
+        (what == UBLK_ADD && kernel.crashes)) {
         assert_int_equal(n, 0);
         return obey(what, &o);
     }
@@ -342,6 +344,16 @@ test_ublk_recovery_has_a_deadline(void **state)
 }
 
 static void
+test_ublk_kernel_that_crashes_is_not_waited_for(void **state)
+{
+    struct served s = served;
+
+    (void)state;
+    kernel.crashes = true;
+    assert_int_equal(driver_ublk.attach("detour/vmstore", &s), -ETIMEDOUT);
+}
+
+static void
 test_ublk_device_limit_is_no_permission_error(void **state)
 {
     struct served s = served;
@@ -379,6 +391,8 @@ main(void)
             test_ublk_failed_question_does_not_mean_no_device, begin),
         cmocka_unit_test_setup(test_ublk_recovery_has_a_deadline, begin),
         cmocka_unit_test_setup(test_ublk_device_limit_is_no_permission_error,
+                               begin),
+        cmocka_unit_test_setup(test_ublk_kernel_that_crashes_is_not_waited_for,
                                begin),
         cmocka_unit_test_setup(test_ublk_starts_when_the_server_has_taken_it,
                                begin),

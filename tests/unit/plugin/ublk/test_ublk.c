@@ -611,9 +611,11 @@ test_ublk_threads_follow_the_host_and_the_key(void **state)
     const struct ublk_device usual = {3, 128, 256 * KiB};
 
     (void)state;
-    assert_int_equal(ublk_count_threads(&usual, 0, "6.17.2-1-pve", 2), 1);
-    assert_int_equal(ublk_count_threads(&usual, 0, "6.17.2-1-pve", 16), 2);
-    assert_int_equal(ublk_count_threads(&usual, 0, "7.0.0", 256), 4);
+    assert_int_equal(ublk_count_threads(&usual, 0, "7.1.3", 2), 1);
+    assert_int_equal(ublk_count_threads(&usual, 0, "7.1.3", 16), 2);
+    assert_int_equal(ublk_count_threads(&usual, 0, "6.17.2-1-pve", 32), 1);
+    assert_int_equal(ublk_count_threads(&usual, 0, "7.0.9", 256), 1);
+    assert_int_equal(ublk_count_threads(&usual, 0, "7.0.10", 256), 4);
     assert_int_equal(ublk_count_threads(&usual, 8, "6.16.0", 1), 8);
     assert_int_equal(ublk_count_threads(&usual, 1, "10.1.0", 64), 1);
     assert_int_equal(ublk_count_threads(&usual, 4, "6.15.11", 64), 1);
