@@ -36,6 +36,8 @@ static const char *const names[RULE_COUNT] = {
     [RULE_LEFT_BEHIND] = "left-behind",
     [RULE_PATH_FENCE] = "path-fence",
     [RULE_TWIN_LOCKS] = "twin-locks",
+    [RULE_CARRIED] = "carried",
+    [RULE_BOOTED_CLIENT] = "booted-client",
 };
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;

@@ -79,6 +79,12 @@ enum rule {
     RULE_PATH_FENCE,
     /* "twin-locks": a lock is free only if no write holds its twin on the device */
     RULE_TWIN_LOCKS,
+    /* "carried": on NVMe, a VM waits for the fence of a peer whose kernel has
+     * failed a carried write */
+    RULE_CARRIED,
+    /* "booted-client": and for that of a silent peer that has carried the writes
+     * of a host that has booted since */
+    RULE_BOOTED_CLIENT,
     RULE_COUNT
 };
 

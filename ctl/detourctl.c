@@ -47,6 +47,7 @@ enum {
     OVERWRITE = 1 << 17,
     LUN = 1 << 18,
     ANY = 1 << 19,
+    STRICT = 1 << 20,
     FORCE = 1 << 24,
     YES = 1 << 25,
     DRY_RUN = 1 << 26,
@@ -107,9 +108,10 @@ static const struct command {
      .help = {"[LUN]", "stop reporting paths that were removed on purpose",
               "accept-paths vmstore", NULL}},
     {"gone", ctl_gone, 1, HOSTS_MAX,
-     JSON | FOLLOW | WAIT | OFF_IF | LUN | ANY | FORCE, true,
+     JSON | FOLLOW | WAIT | OFF_IF | LUN | ANY | FORCE | STRICT, true,
      .help = {"HOST...", "fence powered-off hosts and wait for their writes",
-              "gone h3 --wait 10m", "for restarting VMs after a failure"}},
+              "gone h3 --strict --wait 10m",
+              "for restarting VMs after a failure"}},
     {"settled", ctl_settled, 0, 1, PLUGINS | WAIT, false,
      .help = {"[LUN]", "wait for this host's in-flight writes to complete",
               "settled vmstore --wait 2m", NULL}},
@@ -174,6 +176,7 @@ static const struct option options[] = {
     {"undo", no_argument, NULL, UNDO},
     {"cluster", required_argument, NULL, CLUSTER},
     {"force", no_argument, NULL, FORCE},
+    {"strict", no_argument, NULL, STRICT},
     {"overwrite", no_argument, NULL, OVERWRITE},
     {"save", no_argument, NULL, SAVE},
     {"lun", required_argument, NULL, LUN},
@@ -297,6 +300,7 @@ parse_options(struct ctl *c, int argc, char **argv, unsigned *given)
     c->follow = *given & FOLLOW;
     c->any = *given & ANY;
     c->force = *given & FORCE;
+    c->strict = *given & STRICT;
     c->overwrite = *given & OVERWRITE;
     c->save = *given & SAVE;
     c->yes = *given & YES;

@@ -177,6 +177,12 @@ struct lun_array {
 
 #define LUN_BULK_PATIENCE_MS 5000
 
+/* A write that only another host's fence can end. */
+struct lun_doubt {
+    uint64_t key; /* it was sent under this one or an older one; 0: unknown */
+    uint64_t since_ms; /* 0: there is none */
+};
+
 struct lun_status {
     /* id and block_size are fixed once known; the rest follows the LUN */
     bool known;          /* identity and size have been read */
@@ -203,6 +209,8 @@ struct lun_status {
     bool unfenced_path; /* writes have stopped waiting for that fence */
     bool spoiled;   /* the array may hold a write that the kernel has failed, or
                      one from before a crash; lun_register fences it */
+    struct lun_doubt
+        doubt;      /* NVMe: the last such write, which outlasts spoiled */
     bool replacing; /* block: the key stands, so a new one needs no fence */
     bool aborting;  /* block: a process is ending this host's old writes */
     enum lun_registration registration;
@@ -670,6 +678,14 @@ void lun_as_victim(struct lun *l, struct rival *r);
  * threads: any
  */
 bool lun_lacks_receipt(struct lun *l, unsigned host);
+
+/* lun_aborted_epoch - on NVMe, the last key of host whose abort a process of this
+ * host has seen complete.  That has ended all writes under it and older keys.
+ *
+ * returns: its epoch; 0 if there is none
+ * threads: any
+ */
+uint32_t lun_aborted_epoch(struct lun *l, unsigned host);
 
 /* lun_registrations - how many host has had lately; 0 if that is not known.
  *

@@ -94,6 +94,19 @@ share(struct share *s)
         (int)st.serve.register_failed);
 }
 
+/* It comes last, since that is the way a write moves.
+ * returns: report; NULL without memory, so that no reader takes it for complete */
+static json_t *
+with_carried(const struct server *s, struct share *share, json_t *report)
+{
+    json_auto_t *carried = share_carried_report(share, s->heard_ms);
+
+    if (json_object_update(report, carried) == 0)
+        return report;
+    json_decref(report);
+    return NULL;
+}
+
 static unsigned
 status(struct server *s, json_t **reply)
 {
@@ -102,7 +115,8 @@ status(struct server *s, json_t **reply)
     bool draining;
 
     for (size_t i = 0; i < s->nshares; i++)
-        json_array_append_new(luns, share(s->shares[i]));
+        json_array_append_new(
+            luns, with_carried(s, s->shares[i], share(s->shares[i])));
     pthread_mutex_lock(&s->lock);
     conns = s->nconns;
     draining = s->draining;
@@ -189,7 +203,7 @@ void
 status_writes(struct server *s, const char *lun, char *text)
 {
     struct share *found = server_share(s, lun);
-    json_t *one = found ? share_writes(found) : NULL;
+    json_t *one = found ? with_carried(s, found, share_writes(found)) : NULL;
     json_t *all =
         json_pack("{s:s, s:[o*]}", "host", s->config->self->name, "luns", one);
     size_t format = JSON_COMPACT | JSON_REAL_PRECISION(7);

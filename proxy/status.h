@@ -40,6 +40,7 @@ unsigned status_handle(void *opaque, const char *method, const char *path,
  *                      "sessions": [{"host", "unfinished_writes",
  *                                    "connections": a count}]}]}
  *
+ * Here and in /status, a LUN also has the fields of share_carried_report.
  * Sessions are summed by host.  luns is empty if the LUN is not served here.
  * If the text does not fit, sessions is missing, which no reader takes for
  * none.  The LUN also has "shutting_down": true while this host does.

@@ -27,6 +27,7 @@ struct ctl {
     const char *client;    /* or NULL */
     bool json, follow;
     bool force;                       /* drain's, reserve's, gone's */
+    bool strict;                      /* gone's */
     bool brief;                       /* the short form; never with json */
     bool save;                        /* check's */
     bool overwrite;                   /* prove's */

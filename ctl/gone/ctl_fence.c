@@ -29,7 +29,10 @@
 #define ALONE                                                                  \
     "no other host responds: restore this host's network, or name the "        \
     "hosts that are powered off in detourctl gone"
-#define REBOOTED "it has restarted without fencing its old keys, and "
+#define HOLDS_OWN     ": the array may still hold its last writes"
+#define HOLDS_CARRIED ": the array may still hold writes that it has carried"
+#define WAIT_OWN      "remove that cause, or wait up to 30 seconds"
+#define WAIT_CARRIED  "remove that cause, or wait up to 5 minutes"
 #define STARTING "a host may be booting: wait for its proxy to start"
 #define SPARED                                                                 \
     "it does not respond and was not fenced, because it may be running VMs: "  \
@@ -78,11 +81,31 @@ update_line(json_t *lines, const struct config_lun *l,
 }
 
 static json_t *
-changes(const struct task *task, const struct gone_target *t,
-        const json_t *line)
+changes_without_fence(const struct task *task, size_t target,
+                      const json_t *line)
 {
     const struct gone_decision *d = &task->decision;
-    TEXT *failure = NULL;
+    const struct gone_target *t = &task->view.targets[target];
+    const char *risk = t->carrier ? HOLDS_CARRIED : HOLDS_OWN;
+    TEXT *failure = d->why
+                        ? text_format("%s cannot fence it (%s)",
+                                      task->lun->hosts[d->fencer]->name, d->why)
+                        : text_format("no proxy accepts a request to fence it");
+
+    if (t->blocks)
+        return json_pack("{s:s++}", "reason", field_text(line, "reason"),
+                         ", and ", failure);
+    if (gone_fence_gives_up(&task->view, d, target))
+        return json_pack("{s:s+}", "warning", failure, risk);
+    return json_pack("{s:b, s:s+, s:s}", "clear", 0, "reason", failure, risk,
+                     "advice", t->carrier ? WAIT_CARRIED : WAIT_OWN);
+}
+
+static json_t *
+changes(const struct task *task, size_t target, const json_t *line)
+{
+    const struct gone_decision *d = &task->decision;
+    const struct gone_target *t = &task->view.targets[target];
 
     if (d->step == GONE_FENCED)
         return json_pack("{s:b, s:b, s:b, s:n, s:n}", "clear", 1, "fenced", 1,
@@ -97,17 +120,7 @@ changes(const struct task *task, const struct gone_target *t,
                          : d->step == GONE_STARTING
                              ? STARTING
                              : "wait until it is fenced");
-    failure = text_format("%s cannot fence it (%s)",
-                          task->lun->hosts[d->fencer]->name, d->why);
-    if (t->blocks)
-        return json_pack("{s:s++}", "reason", field_text(line, "reason"),
-                         ", and ", failure);
-    if (t->rebooted && !d->refused)
-        return json_pack("{s:b, s:s+, s:s}", "clear", 0, "reason", REBOOTED,
-                         failure, "advice",
-                         "wait up to 5 minutes, or restore that peer's paths");
-    return json_pack("{s:s+}", "warning", failure,
-                     ": the array may still hold its last writes");
+    return changes_without_fence(task, target, line);
 }
 
 /* ---- whom ---------------------------------------------------------------- */
@@ -124,7 +137,7 @@ add_targets(struct round *r, bool off)
         const struct gone_word *w = &r->words[at];
         uint64_t seen_ms = MAX(r->asked_ms, w->failed_ms);
         struct gone_target t;
-        bool is_target = gone_target_of(r->g, w, task->lun->name,
+        bool is_target = gone_target_of(r->g, r->words, at, task->lun,
                                         find_line(r->lines, task->lun, h), &t);
 
         if (task->view.returned)
@@ -199,7 +212,7 @@ drop_target(struct round *r, size_t i, size_t at)
     memmove(name->fence[at], name->fence[--name->nfence], EXPORT_WORD_MAX);
 }
 
-/* Leaves a spared host out of a fence that other targets may still need.
+/* Leaves a spared or covered host out of a fence that other targets may still need.
  * returns: whether there was one, so that the answers no longer fit */
 static bool
 drop_spared(struct round *r, size_t i)
@@ -208,11 +221,12 @@ drop_spared(struct round *r, size_t i)
     struct gone_view *v = &task->view;
     size_t at = task->decision.spared;
 
-    if (task->decision.step != GONE_SPARED)
+    if (task->decision.step == GONE_SPARED)
+        update_line(
+            r->lines, task->lun, v->targets[at].host,
+            json_pack("{s:s+}", "warning", SPARED, v->targets[at].host->name));
+    else if (task->decision.step != GONE_COVERED)
         return false;
-    update_line(
-        r->lines, task->lun, v->targets[at].host,
-        json_pack("{s:s+}", "warning", SPARED, v->targets[at].host->name));
     task->decision.step = GONE_NOTHING;
     if (v->ntargets == 1)
         return false;
@@ -240,7 +254,7 @@ drop_stuck(struct round *r, size_t i)
         if (t->cause != GONE_STUCK)
             continue;
         update_line(r->lines, task->lun, t->host,
-                    changes(task, t, find_line(r->lines, task->lun, t->host)));
+                    changes(task, at, find_line(r->lines, task->lun, t->host)));
         drop_target(r, i, at);
     }
     return true;
@@ -266,7 +280,8 @@ note_fences(const struct round *r)
     for (const struct task *task = r->tasks; task < r->tasks + r->n; task++)
         for (size_t i = 0; i < task->view.ntargets; i++)
             r->f->fencing[task->view.targets[i].host - r->g->config->hosts] |=
-                task->decision.step == GONE_RUNNING;
+                task->decision.step == GONE_RUNNING ||
+                (task->view.returned && task->decision.step == GONE_FAILED);
 }
 
 /* ---- asking -------------------------------------------------------------- */
@@ -434,7 +449,7 @@ report(const struct task *task, json_t *lines)
         const struct gone_target *t = &task->view.targets[i];
 
         update_line(lines, task->lun, t->host,
-                    changes(task, t, find_line(lines, task->lun, t->host)));
+                    changes(task, i, find_line(lines, task->lun, t->host)));
     }
     return task->decision.step == GONE_FENCED ||
                    task->decision.step == GONE_SPACED ||

@@ -26,7 +26,7 @@ struct ctl_fence {
  * for them.  Their results change lines, or add to them:
  *
  *   "fenced": true   the host is clear because it is fenced
- *   "warning"        it is clear, but its own writes are not fenced
+ *   "warning"        it is clear, but there is no evidence that its writes have ended
  *
  * shapes:  words and lines as in gone_lines, asked for at asked_ms
  * returns: whether a fence is still to come, and nothing else is waited for

@@ -255,6 +255,8 @@ ask_others(struct inquiry *q)
     lines = judge_answers(q, words);
     q->fencing = ctl_fence(&q->fence, &q->gone, words, asked_ms, lines);
     ctl_blocked_lift(c, lines);
+    if (q->ctl->strict)
+        gone_insist(lines);
     for (size_t i = 0; i < n; i++)
         json_decref(proxies[i].answer);
     return lines;
@@ -303,9 +305,13 @@ hear_living(struct inquiry *q)
 static void
 print_verdict(const struct gone *g, const json_t *lines)
 {
-    fputs(gone_clear(lines) ? "all clear: no other host holds writes of "
-                            : "not clear: do not restart the VMs of ",
-          stdout);
+    if (gone_has_evidence(lines))
+        fputs("all clear: no other host holds writes of ", stdout);
+    else if (gone_clear(lines))
+        fputs("not confirmed: see the warnings before you restart the VMs of ",
+              stdout);
+    else
+        fputs("not clear: do not restart the VMs of ", stdout);
     if (g->any)
         fputs("a failed host", stdout);
     for (size_t i = 0; !g->any && i < g->nhosts; i++)
@@ -388,6 +394,8 @@ understand(struct gone *g, const struct ctl *c,
     bool concerned = c->any;
 
     *g = (struct gone){c->config, hosts, .lun = c->lun, .any = c->any};
+    if (c->strict && c->force)
+        return ctl_fail(c, "--strict and --force exclude each other");
     for (int i = 0; i < c->nargs; i++) {
         const struct config_host *h = config_host(c->config, c->args[i]);
 

@@ -31,7 +31,7 @@ struct device {
     bool write_protected; /* the kernel said so */
     bool multipath;       /* a dm-multipath map */
     bool nvme;            /* an NVMe namespace with paths below it */
-    bool local_locks; /* record locks on it involve no other host */
+    bool local_locks;     /* record locks on it involve no other host */
     bool own_log; /* a file whose allocations only this host can flush */
     dev_t dev;    /* of a block device itself, of a file its file system */
     ino_t inode;

@@ -28,7 +28,9 @@ path_of(char *path, const struct lun_options *opt, enum notice what,
 {
     static const char *const names[] = {[NOTICE_RECEIPT] = "receipt",
                                         [NOTICE_PROMISE] = "promise",
-                                        [NOTICE_PATH] = "path"};
+                                        [NOTICE_PATH] = "path",
+                                        [NOTICE_ABORTED] = "aborted",
+                                        [NOTICE_CARRIED] = "carried"};
     char suffix[24];
 
     snprintf(suffix, sizeof suffix, "%s-%u", names[what], host);

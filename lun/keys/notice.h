@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* What a host's processes report to each other about old writes, in rundir.  The proxy
- * passes some of it on to peers.  A lost notice costs at most a LUN RESET.
+ * passes some of it on to peers.  A lost notice costs at most a fence or a LUN RESET,
+ * except for NOTICE_CARRIED.
  *
  * Each file has format version 1.  Any thread; no call waits for a disk. */
 #ifndef DETOUR_LUN_KEYS_NOTICE_H
@@ -18,6 +19,10 @@ enum notice {
     NOTICE_PROMISE,
     /* LUN@.path-HOST, for status: the dev_t of the disk with a REGISTER in flight. */
     NOTICE_PATH,
+    /* LUN@.aborted-HOST, on NVMe: an abort of this key of that host has completed. */
+    NOTICE_ABORTED,
+    /* LUN@.carried-HOST, for the proxy's successor: the key of lun_status.doubt. */
+    NOTICE_CARRIED,
 };
 
 /* notice_post - a value of 0 withdraws the notice.

@@ -187,6 +187,7 @@ share_mark_locked(struct share *s)
     lun_get_status(s->lun, &st);
     if (!busy && st.spoiled)
         return;
+    share_carried_save_locked(s, &st);
     s->marked = busy;
     mark_path(s, path);
     if ((busy ? mknod(path, S_IFREG | 0600, 0) : unlink(path)) < 0 && busy)
@@ -233,6 +234,8 @@ look_locked(struct share *s, struct monitor_status *seen,
     s->pathless = !verdict_usable(&seen->verdict) && !st.wrong_id;
     s->latency_ms = monitor_reserve_ms(seen);
     share_left_tend_locked(s, &st);
+    share_carried_save_locked(s, &st);
+    share_fence_tend_locked(s, &st);
     if ((share_find_key_locked(s, &k, SHARE_CALM_KEY_MS) &&
          lacks_a_key(s, &k)) ||
         n.members > 0)
@@ -327,6 +330,7 @@ keep(void *arg)
             open_lun(s);
             pthread_mutex_lock(&s->lock);
         }
+        share_carried_follow_locked(s);
         s->kicked = false;
         look_locked(s, &seen, &w);
         s->register_done = false;
@@ -356,13 +360,14 @@ share_create(const struct config *c, const struct config_lun *l)
         return NULL;
     s->config = l;
     s->hosts = c;
-    s->left_ms = clock_ms();
+    s->left_ms = s->unable_ms = clock_ms();
     mark_path(s, mark);
     s->marked = access(mark, F_OK) == 0;
     pthread_mutex_init(&s->lock, NULL);
     pthread_mutex_init(&s->monitor_lock, NULL);
     pthread_cond_init(&s->changed, NULL);
     serve_init(&s->serve, clock_ms());
+    share_carried_init(s);
     rc = open_lun(s);
     if (rc != -EINVAL) /* else it is the configuration that is wrong */
         rc = thread_start(&s->keeper, keep, s);

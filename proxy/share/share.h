@@ -12,6 +12,7 @@
 #ifndef DETOUR_PROXY_SHARE_H
 #define DETOUR_PROXY_SHARE_H
 
+#include <jansson.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -132,6 +133,20 @@ struct share_status {
 
 /* share_get_status - never blocks on the device.  threads: any */
 void share_get_status(struct share *s, struct share_status *st);
+
+/* share_carried_report - carried writes that no session shows:
+ *
+ *   {"doubt": on NVMe, the array may hold a write that this host has carried:
+ *             {"epoch": of its key, or 0; "age_s"}; or missing,
+ *    "carriers": peers have carried this host's writes before its boot:
+ *             {"unfenced": {HOST: no plugin has ended them yet}, "age_s"};
+ *             or missing}
+ *
+ * shapes:  heard_ms as in share_fence_ask
+ * errors:  NULL without memory
+ * threads: any
+ */
+json_t *share_carried_report(struct share *s, const _Atomic uint64_t *heard_ms);
 
 /* share_each_session - call f for every session, under the share's lock. */
 void share_each_session(struct share *s,

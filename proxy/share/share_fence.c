@@ -124,6 +124,7 @@ static bool
 may_pass(int err)
 {
     return err == -EBADE ||
+           err == -EPERM || /* a lost reservation is restored */
            (lun_error_class(err) == LUN_CLASS_PATH && err != -EIDRM);
 }
 
@@ -241,6 +242,15 @@ why_unable_locked(const struct share *s, const struct lun_status *st)
     return s->drain ? "it is drained" : NULL;
 }
 
+void
+share_fence_tend_locked(struct share *s, const struct lun_status *st)
+{
+    if (!why_unable_locked(s, st))
+        s->unable_ms = 0;
+    else if (!s->unable_ms)
+        s->unable_ms = clock_ms();
+}
+
 /* returns: NULL if it never happened, or too long ago to matter */
 static json_t *
 age(uint64_t ms, uint64_t most_ms)
@@ -283,12 +293,14 @@ report_host_locked(struct share *s, const struct export_name *e, int member,
     const struct config_host *h = s->config->hosts[member];
     struct lun_keys k;
     bool known = share_find_key_locked(s, &k, EXPORT_KEY_MS);
+    uint32_t aborted = s->open ? lun_aborted_epoch(s->lun, h->number) : 0;
     struct rival own = {0};
 
     if (s->open && h == s->hosts->self)
         lun_as_victim(s->lun, &own);
     return json_pack(
-        "{s:o*, s:o*, s:i, s:o*, s:b, s:b, s:o*, s:o*}", "promise",
+        "{s:o*, s:o*, s:o*, s:i, s:o*, s:b, s:b, s:o*, s:o*}", "aborted",
+        aborted ? json_integer(aborted) : NULL, "promise",
         own.promise ? json_integer((json_int_t)own.promise) : NULL, "clearing",
         own.clearing ? json_true() : NULL, "registrations",
         s->open ? (int)lun_registrations(s->lun, h->number) : 0, "rival",
@@ -337,20 +349,25 @@ share_fence_ask(struct share *s, const struct export_name *e,
     json_auto_t *hosts = json_array();
     struct lun_status st = {0};
     const char *unable;
+    uint64_t unable_ms;
 
     if (e->nfence == 0)
         return json_pack("{s:s}", "unable", "no host is named");
     SCOPED_LOCK(&s->lock);
     if (s->open)
         lun_get_status(s->lun, &st);
+    share_fence_tend_locked(s, &st);
     unable = why_unable_locked(s, &st);
+    unable_ms = unable ? clock_ms() - s->unable_ms : CLOCK_NEVER;
     for (size_t i = 0; i < e->nfence; i++) {
         int member = member_of(s, e->fence[i]);
 
         if (member < 0)
             return json_pack("{s:s}", "unable", "its configuration differs");
-        if (s->config->hosts[member] == s->hosts->self)
+        if (s->config->hosts[member] == s->hosts->self) {
             unable = "it is to be fenced itself";
+            unable_ms = CLOCK_NEVER;
+        }
         wanted.hosts |= UINT64_C(1) << member;
         wanted.off |= (uint64_t)(i < e->noff) << member;
         if (json_array_append_new(
@@ -363,9 +380,10 @@ share_fence_ask(struct share *s, const struct export_name *e,
         if (was_off_locked(s, wanted, member_of(s, e->fence[i]), heard_ms))
             json_object_set_new(json_array_get(hosts, i), "off", json_true());
     /* Its own LUN RESET may stall it. */
-    return json_pack("{s:s, s:b, s:s*, s:O, s:o*}", "id", st.id, "ready",
+    return json_pack("{s:s, s:b, s:s*, s:o*, s:O, s:o*}", "id", st.id, "ready",
                      !unable && s->serve.state == SERVE_SERVING &&
                          (!s->stalled || s->fencing),
-                     "unable", unable, "hosts", hosts, "fence",
-                     report_fence(last_locked(s, &wanted)));
+                     "unable", unable, "unable_s",
+                     age(unable_ms, SHARE_FENCE_KEPT_MS), "hosts", hosts,
+                     "fence", report_fence(last_locked(s, &wanted)));
 }

@@ -35,10 +35,12 @@ struct share_fence {
  *
  *   {"id": the LUN's identity, "ready": it can fence now,
  *    "unable": why it will not fence; or missing,
+ *    "unable_s": for how long, if that is recent and may pass; or missing,
  *    "hosts": [{"key": key_may_write, or that is not known,
  *               "off": it was powered off at a fence of all these hosts,
  *                      and has not been heard since,
  *               "fenced": lun_has_fenced,
+ *               "aborted": lun_aborted_epoch; or missing,
  *               "registrations": lun_registrations,
  *               "promise", "clearing": lun_as_victim; only for this host,
  *               "rival": {"running", "generation", "sum"} of lun_as_rival;

@@ -49,6 +49,7 @@ struct share {
     bool pathless;        /* likewise: no path works */
     unsigned latency_ms;  /* likewise: of a reservation command */
     uint64_t key, key_ms; /* of this host, on the LUN since then; 0: none */
+    uint64_t unable_ms;   /* it has refused requests for fences since; or 0 */
     bool marked;          /* the file of share_mark_locked exists */
     bool register_done;
     int register_error;
@@ -65,10 +66,28 @@ struct share {
         uint64_t ask_ms;   /* when peers are asked next */
         bool asking;       /* that thread runs */
     } behind;
+    struct {
+        struct lun_doubt inherited; /* from the predecessor */
+        uint64_t saved_key;         /* in NOTICE_CARRIED */
+        uint64_t began_ms;
+        /* Sets of members.  They carried this host's writes before its boot. */
+        uint64_t carriers;
+        uint64_t unfenced; /* a state file still names them */
+    } carried;
 };
 
 /* share_left_tend_locked - for the keeper: share_left.c.  Never blocks. */
 void share_left_tend_locked(struct share *s, const struct lun_status *st);
+
+/* share_carried_init - read what earlier processes and boots have left.
+ * share_carried_follow_locked - for the keeper.  Unlocks to read the state files.
+ * share_carried_save_locked - keep st->doubt for a successor. */
+void share_carried_init(struct share *s);
+void share_carried_follow_locked(struct share *s);
+void share_carried_save_locked(struct share *s, const struct lun_status *st);
+
+/* share_fence_tend_locked - for the keeper: note since when it refuses to fence. */
+void share_fence_tend_locked(struct share *s, const struct lun_status *st);
 
 /* share_mark_locked - keep a file in rundir for as long as writes of sessions
  * may land.  A successor that finds it fences the host's key. */

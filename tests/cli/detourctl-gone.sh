@@ -11,6 +11,7 @@ TOP=$(realpath "$(dirname "$0")/../..")
 # shellcheck source=tests/lib/health.sh
 . "$TOP/tests/lib/health.sh"
 
+LUN_KEYS='fence = drain' # these proxies cannot fence
 cp "$BUILD/detour-health" "$dir"
 pki_up >"$dir/pki.log" 2>&1 || bail_out "detour-pki: $(tail -1 "$dir/pki.log")"
 for h in h1 h2; do
@@ -57,6 +58,7 @@ ends "which fence_detour reads from the JSON" 2 '"error": "self"' '' h1 --json
 ends "an unknown LUN" 2 '^$' 'gone: vm9: no such LUN' h2 --lun vm9
 ends "no time" 2 '^$' '--wait needs a time such as .* not soon' h2 --wait soon
 ends "a wait of nothing" 2 '^$' '--wait needs a time' h2 --wait 0
+ends "an override that is to fail" 2 '^$' 'exclude each other' h2 --strict --force
 ends "a client" 2 '^$' '--client does not apply to gone' h2 --client a
 ends "a run directory" 2 '^$' '--rundir does not apply to gone' h2 --rundir /
 ends "a time that is redirect's" 2 '^$' '--for does not apply to gone' \
@@ -95,6 +97,11 @@ start h1 proxy
 in_time "the proxy is seen" "$PATIENCE_MS" h1 /status '.processes[0].answers'
 ends "nothing" 0 '^peer h1, lun vm1: clear
 all clear: no other host holds writes of h2$' '^$' h2
+LUN_KEYS='fence = pr' host h1 ''
+ends "a fence that no proxy accepts is no evidence" 0 \
+    'clear, but no proxy accepts.*not confirmed: [^:]*$' '^$' h2 --lun vm1
+ends "and fails with --strict" 1 'not clear: no proxy accepts' '^$' h2 --lun vm1 --strict
+host h1 ''
 gone h2 --json
 check "as JSON" jq -e '. == {hosts: ["h2"], alive: [], clear: true, lines: [
     {peer: "h1", lun: "vm1", clear: true, off: false, stale: false,
@@ -166,7 +173,9 @@ check "the last line has the verdict" jq -se 'length == 2 and .[-1].clear' \
 has "$of_h2"
 start_wait
 ends "--force overrides a peer, and says so" 0 \
-    'clear, but only by --force: 2 writes of h2' '^$' h2 --force
+    'clear, but only by --force: 2 writes of h2.*
+not confirmed: ' '^$' h2 --force
+ends "--strict accepts no warning" 1 'not clear: only by --force' '^$' h2 --strict
 wait $waiter
 is "also for a command that waits" $? 0
 touch -c -d '11 minutes ago' "$dir"/h1/run/*.forced

@@ -56,6 +56,7 @@ has() {
     )]}]}"
 }
 
+LUN_KEYS='fence = drain' # these proxies cannot fence
 host h1 ''
 host h2 ''
 proxmox "nothing answers: no start" 1 'its proxy does not answer'

@@ -175,9 +175,11 @@ crl = $dir/pki/ca-crl.pem
 port = $port
 $2
 [lun vm1]
-device = /dev/mapper/vm1
+${LUN_KEYS:+$LUN_KEYS
+}device = /dev/mapper/vm1
 [lun vm2]
-device = /dev/mapper/vm2
+${LUN_KEYS:+$LUN_KEYS
+}device = /dev/mapper/vm2
 hosts = h2
 END
 }

@@ -12,6 +12,8 @@
  *     session that has ended
  *   failed by the peer's kernel,     unfenced
  *     perhaps still in the array
+ *   the same on NVMe, where no host  doubt
+ *     can end its own writes
  *   left by a killed proxy           inherited; orphans (as soon as seen)
  *
  * The dead host opens no new session, so that an answer that was asked for
@@ -33,6 +35,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/link/export.h"
 #include "common/rules.h"
@@ -47,8 +50,9 @@
 #define REASON_MAX 512
 /* A host that has rebooted gets this long to fence its old keys itself. */
 #define OWN_FENCE_S 30
-/* And starts wait this long if no other host succeeds.  On NVMe that can be final. */
-#define FAILED_FENCE_S 300
+
+#define STRICT_ADVICE                                                          \
+    "remove that cause, or wait for the array's command timeout"
 
 enum advice {
     NO_ADVICE,
@@ -393,6 +397,45 @@ judge_known(const struct gone *g, const struct gone_word *w, const char *lun)
                           w->proxy_after_s);
 }
 
+/* ---- hosts that have died and booted ------------------------------------- */
+
+/* What such hosts say of a peer that has carried their writes. */
+struct testimony {
+    bool carried;
+    bool unfenced; /* no plugin has ended those writes yet */
+    double age_s;  /* of the last boot */
+};
+
+static struct testimony
+testimony_about(const struct gone *g, const struct gone_word *words,
+                const struct config_host *peer, const char *lun)
+{
+    struct testimony t = {0};
+
+    for (size_t i = 0; i < g->config->nhosts; i++) {
+        const json_t *carriers =
+            json_object_get(share_of(words[i].proxy, lun), "carriers");
+        const json_t *hosts = json_object_get(carriers, "unfenced");
+        double age_s = field_number(carriers, "age_s", 0);
+
+        if (!field_has(hosts, peer->name))
+            continue;
+        t.age_s = t.carried ? MIN(t.age_s, age_s) : age_s;
+        t.carried = true;
+        t.unfenced |= field_true(hosts, peer->name);
+    }
+    return t;
+}
+
+/* Even if it is the only unreachable host. */
+static bool
+is_silent_carrier(const struct gone *g, const struct gone_word *words,
+                  const struct config_host *peer, const char *lun)
+{
+    return g->any && gone_is(g, peer) && rule_kept(RULE_BOOTED_CLIENT) &&
+           testimony_about(g, words, peer, lun).unfenced;
+}
+
 /* ---- whom to fence ------------------------------------------------------- */
 
 /* Proxies up to 0.4.0 say so only in words. */
@@ -423,25 +466,49 @@ is_stuck(const json_t *share, bool blocks)
                                     "orphans", 0) > 0));
 }
 
-bool
-gone_target_of(const struct gone *g, const struct gone_word *w, const char *lun,
-               const json_t *line, struct gone_target *t)
+/* Its proxy is clear and keeps serving, but one of its writes may be in the array. */
+static bool
+has_doubt(const json_t *share, const json_t *line, struct gone_target *t)
 {
-    const json_t *share = share_of(w->proxy, lun);
+    const json_t *doubt = json_object_get(share, "doubt");
+
+    if (!doubt || (line && !field_true(line, "clear")) ||
+        !rule_kept(RULE_CARRIED))
+        return false;
+    t->carrier = t->dated = true;
+    t->idle_s = field_number(doubt, "age_s", 0);
+    t->epoch = field_number(doubt, "epoch", 0);
+    return true;
+}
+
+bool
+gone_target_of(const struct gone *g, const struct gone_word *words, size_t host,
+               const struct config_lun *l, const json_t *line,
+               struct gone_target *t)
+{
+    const struct gone_word *w = &words[host];
+    const json_t *share = share_of(w->proxy, l->name);
+    struct testimony said = testimony_about(g, words, w->peer, l->name);
+    bool other_died = concerns_but(g, l, w->peer);
 
     *t = (struct gone_target){
         .host = w->peer,
         .cause = GONE_STUCK,
         .blocks =
             line && !field_true(line, "clear") && !field_true(line, "stale"),
-        .rebooted = is_overdue(share) &&
-                    field_number(share, "idle_s", 0) < FAILED_FENCE_S,
         .off = w->off,
         .port_closed = w->port_closed,
-        .idle_s = field_number(share, "idle_s", 0),
     };
-    if (w->proxy)
-        return is_stuck(share, t->blocks);
+    if (w->proxy) {
+        t->carrier = is_overdue(share);
+        t->dated = field_has(share, "idle_s");
+        t->idle_s = field_number(share, "idle_s", 0);
+        return is_stuck(share, t->blocks) ||
+               ((other_died || said.carried) && has_doubt(share, line, t));
+    }
+    t->carrier = other_died || said.unfenced;
+    t->dated = said.unfenced && !other_died;
+    t->idle_s = said.age_s;
     if (!g->any && gone_is(g, w->peer) && (!w->alive || !line)) {
         t->cause = GONE_OFF;
         return true;
@@ -498,15 +565,18 @@ gone_lines(const struct gone *g, const struct gone_word *words)
             const struct config_host *peer = l->hosts[j];
             const struct gone_word *w = &words[peer - g->config->hosts];
             struct finding f;
+            bool silent_carrier = gone_concerns(g, l) &&
+                                  is_silent_carrier(g, words, peer, l->name);
 
-            if (!asks_about(g, l, peer, w->alive))
+            if (!silent_carrier && !asks_about(g, l, peer, w->alive))
                 continue;
             /* A dead host that has booted answers only for its old keys. */
             if (!g->any && !concerns_but(g, l, peer) &&
                 !field_true(share_of(w->proxy, l->name), "unfenced"))
                 continue;
-            f = concerns_but(g, l, peer) ? judge_word(g, w, l->name)
-                                         : judge_known(g, w, l->name);
+            f = silent_carrier || concerns_but(g, l, peer)
+                    ? judge_word(g, w, l->name)
+                    : judge_known(g, w, l->name);
             /* With --any, no host can be added to the command. */
             if (g->any &&
                 (f.advice == WAIT_OR_OFF || f.advice == START_OR_OFF ||
@@ -531,6 +601,28 @@ bool
 gone_clear(const json_t *lines)
 {
     return all_are(lines, "clear", true);
+}
+
+bool
+gone_has_evidence(const json_t *lines)
+{
+    JSON_EACH(line, lines)
+        if (field_has(line, "warning"))
+            return false;
+    return gone_clear(lines);
+}
+
+void
+gone_insist(json_t *lines)
+{
+    JSON_EACH(line, lines) {
+        if (!field_has(line, "warning"))
+            continue;
+        json_object_set(line, "reason", json_object_get(line, "warning"));
+        json_object_set_new(line, "advice", json_string(STRICT_ADVICE));
+        json_object_set_new(line, "clear", json_false());
+        json_object_del(line, "warning");
+    }
 }
 
 bool

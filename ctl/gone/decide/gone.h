@@ -69,7 +69,8 @@ bool gone_needs_health(const struct gone_word *w);
  * With g->any, a session counts unless its client has shown since the beginning
  * that it is alive, even if it is idle.  Peers that do not answer, and
  * abandoned writes of unknown origin, count only while another member of the LUN
- * is unreachable.
+ * is unreachable.  A silent peer also counts if a host that has booted says that
+ * it has carried its writes.
  *
  * An answer over plain HTTP counts only for a peer whose proxy has shown that
  * it lacks the direct query, and only if it agrees with what that proxy does
@@ -84,16 +85,23 @@ json_t *gone_lines(const struct gone *g, const struct gone_word *words);
 /* gone_clear_line - a new line that is clear; NULL without memory. */
 json_t *gone_clear_line(const char *peer, const char *lun);
 
-/* gone_target_of - may w's host have writes in the array that only a fence by
+/* gone_target_of - may this host have writes in the array that only a fence by
  * another host ends?  If so, *t describes it, but for seen_s.
  *
- * shapes:  line is that host's line for the LUN, or NULL if it has none
+ * shapes:  words as in gone_lines; host is an index of it
+ *          line is that host's line for the LUN, or NULL if it has none
  */
-bool gone_target_of(const struct gone *g, const struct gone_word *w,
-                    const char *lun, const json_t *line, struct gone_target *t);
+bool gone_target_of(const struct gone *g, const struct gone_word *words,
+                    size_t host, const struct config_lun *l, const json_t *line,
+                    struct gone_target *t);
 
 /* gone_clear - is every line clear?  Also when there is none. */
 bool gone_clear(const json_t *lines);
+
+/* gone_has_evidence - is every line clear, and none only with a "warning"?
+ * gone_insist - make the lines with a warning not clear. */
+bool gone_has_evidence(const json_t *lines);
+void gone_insist(json_t *lines);
 
 /* gone_stale - is any line stale? */
 bool gone_stale(const json_t *lines);

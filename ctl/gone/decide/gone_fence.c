@@ -17,6 +17,7 @@ struct facts {
     bool was_off;    /* at the last fence */
     bool heard_here; /* lately, by the proxy of this host */
     double heard_s, unfinished_s;
+    double aborted; /* the last epoch whose abort has completed */
 };
 
 static const json_t *
@@ -68,6 +69,7 @@ facts_of(const struct gone_view *v, size_t fencer, size_t target)
         f.was_off |= field_true(h, "off") && answer_of(v, i) == last_fence(v);
         f.heard_here |=
             i == v->self && field_number(h, "heard_s", NEVER_S) < v->quiet_s;
+        f.aborted = MAX(f.aborted, field_number(h, "aborted", 0));
         f.fenced |= field_true(h, "fenced");
         f.heard_s = MIN(f.heard_s, field_number(h, "heard_s", NEVER_S));
         f.unfinished_s =
@@ -138,7 +140,7 @@ need_of(const struct gone_view *v, const struct gone_target *t,
         return unless_heard(v, t, f);
     if (isinf(fence_s) || (t->cause == GONE_OFF && f->key))
         return NEED_FENCE;
-    if (t->cause == GONE_STUCK)
+    if (t->cause == GONE_STUCK || t->dated)
         return t->idle_s < fence_s ? NEED_FENCE : NEED_NONE;
     return f->heard_s < fence_s ? unless_heard(v, t, f) : NEED_NONE;
 }
@@ -148,8 +150,8 @@ static bool
 is_in_doubt(const struct gone_target *t, const struct facts *f, double fence_s)
 {
     return f->unfinished_s < fence_s ||
-           (t->cause == GONE_STUCK && t->blocks && !f->key && !f->fenced &&
-            t->idle_s < fence_s);
+           (t->cause == GONE_STUCK && (t->blocks || t->epoch > 0) && !f->key &&
+            !f->fenced && t->idle_s < fence_s);
 }
 
 /* May a target other than this one have died since the last fence? */
@@ -263,6 +265,90 @@ may_be_booting(const struct gone_view *v, size_t fencer, size_t target)
            v->targets[target].runs_s < GONE_PATIENCE_S;
 }
 
+static bool
+find_covered(const struct gone_view *v, struct gone_decision *d)
+{
+    for (size_t i = 0; i < v->ntargets; i++) {
+        double epoch = v->targets[i].epoch;
+
+        if (epoch > 0 && facts_of(v, d->fencer, i).aborted >= epoch) {
+            d->spared = i;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A refusal matters only if the targets need a fence. */
+static void
+decide_refused(const struct gone_view *v, double fence_s,
+               struct gone_decision *d)
+{
+    const json_t *answer = answer_of(v, d->fencer);
+
+    d->step = step_for_targets(v, fence_s, d);
+    if (d->step == GONE_NOTHING || d->step == GONE_SPARED ||
+        d->step == GONE_FENCED)
+        return;
+    d->step = GONE_FAILED;
+    d->why = fitness(answer) > 0 ? field_text(answer, "unable") : NULL;
+    d->refused = true;
+}
+
+/* ---- without a fence ----------------------------------------------------- */
+
+/* Is there a proxy that might ever fence the targets? */
+static bool
+any_knows_targets(const struct gone_view *v)
+{
+    for (size_t i = 0; i < LUN_MEMBERS_MAX; i++)
+        if (field_has(answer_of(v, i), "hosts"))
+            return true;
+    return false;
+}
+
+static bool
+refusal_may_pass(const struct gone_view *v)
+{
+    for (size_t i = 0; i < LUN_MEMBERS_MAX; i++)
+        if (field_number(answer_of(v, i), "unable_s", NEVER_S) < GONE_OWN_S)
+            return true;
+    return false;
+}
+
+/* The age of the target's last write.  It is not the command's own time, because
+ * callers repeat short commands, on any host. */
+static double
+age_s(const struct gone_view *v, size_t fencer, size_t target)
+{
+    const struct gone_target *t = &v->targets[target];
+    struct facts f = facts_of(v, fencer, target);
+
+    if (t->dated)
+        return t->idle_s;
+    if (t->cause == GONE_STUCK || is_alive(v, t, &f))
+        return NEVER_S;
+    return isinf(f.heard_s) ? v->uptime_s : f.heard_s;
+}
+
+bool
+gone_fence_gives_up(const struct gone_view *v, const struct gone_decision *d,
+                    size_t target)
+{
+    const struct gone_target *t = &v->targets[target];
+    double bound_s = t->carrier ? GONE_CARRIER_S : GONE_OWN_S;
+
+    if (t->blocks)
+        return false;
+    if (v->after_s >= bound_s || !any_knows_targets(v))
+        return true;
+    if (d->refused && refusal_may_pass(v))
+        return false;
+    return age_s(v, d->fencer, target) >= bound_s;
+}
+
+/* ---- the step ------------------------------------------------------------ */
+
 bool
 gone_fence_has_heard(const struct gone_view *v, size_t target)
 {
@@ -276,24 +362,27 @@ gone_fence_decide(const struct gone_view *v)
     const json_t *answer = answer_of(v, d.fencer);
     double fence_s = fence_age_s(last_fence(v));
 
-    if (v->returned) {
-        d.step = fence_is(answer, "running") ? GONE_RUNNING : GONE_NOTHING;
-    } else if (v->incomplete && v->incomplete_s < GONE_ANSWERS_S &&
-               v->after_s < fence_s) {
-        d.step = GONE_WATCH;
-    } else if (v->ntargets == 0 || fitness(answer) == 0) {
+    if (v->returned && !fence_is(answer, "running") &&
+        !fence_is(answer, "failed")) {
         d.step = GONE_NOTHING;
-    } else if (fence_s <= v->after_s || !rule_kept(RULE_GONE_FENCE)) {
+    } else if (v->incomplete && v->incomplete_s < GONE_ANSWERS_S &&
+               v->after_s < fence_s && !v->returned) {
+        d.step = GONE_WATCH;
+    } else if (v->ntargets == 0) {
+        d.step = GONE_NOTHING;
+    } else if (!v->returned &&
+               (fence_s <= v->after_s || !rule_kept(RULE_GONE_FENCE))) {
         d.step = GONE_FENCED;
-    } else if (field_has(answer, "unable")) {
-        d.step = GONE_FAILED;
-        d.why = field_text(answer, "unable");
-        d.refused = true;
+    } else if (find_covered(v, &d)) {
+        d.step = GONE_COVERED;
+    } else if (fence_is(answer, "running")) {
+        d.step = GONE_RUNNING;
+    } else if (!v->returned &&
+               (fitness(answer) == 0 || field_has(answer, "unable"))) {
+        decide_refused(v, fence_s, &d);
     } else if (fence_is(answer, "failed")) {
         d.step = GONE_FAILED;
         d.why = field_text(json_object_get(answer, "fence"), "error");
-    } else if (fence_is(answer, "running")) {
-        d.step = GONE_RUNNING;
     } else {
         d.step = step_for_targets(v, fence_s, &d);
         if ((d.step == GONE_SPARED || d.step == GONE_NOTHING) &&

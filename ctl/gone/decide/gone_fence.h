@@ -19,7 +19,11 @@
  *
  * A host that is not fenced may have just rebooted.  If it is up and its proxy is
  * not, a start waits a while for that proxy, which fences the old keys itself.  On
- * NVMe it cannot, so a fence that is running is waited for even after that boot. */
+ * NVMe it cannot, so a fence that is running is waited for even after that boot.
+ *
+ * While no proxy can fence, a start waits without a limit for a host that holds a
+ * dead host's writes or might still send them.  For a carrier, whose array may hold
+ * such writes, it waits GONE_CARRIER_S, and for a host's own writes GONE_OWN_S. */
 #ifndef DETOUR_CTL_HA_GONE_FENCE_H
 #define DETOUR_CTL_HA_GONE_FENCE_H
 
@@ -40,6 +44,10 @@
 #define GONE_START_S 30.0
 /* A host that has been quiet for longer is not rebooting after a crash. */
 #define GONE_REBOOT_S 900.0
+/* How long starts wait for a fence that cannot be had.  A refusal can pass within
+ * the shorter time. */
+#define GONE_OWN_S     30.0
+#define GONE_CARRIER_S 300.0
 /* Between two such fences.  It doubles each time. */
 #define GONE_SPACING_MS      60000
 #define GONE_SPACING_MOST_MS 480000
@@ -59,12 +67,15 @@ struct gone_target {
     const struct config_host *host;
     enum gone_cause cause;
     bool blocks;      /* it may hold another host's writes, not only its own */
-    bool rebooted;    /* lately; it may have carried such writes before */
+    bool
+        carrier; /* it sends no such write any more, but the array may hold one */
+    bool dated;       /* idle_s is known */
     bool off;         /* by --off-if */
     bool port_closed; /* it is up, but no proxy listens */
     double seen_s;    /* how long the command has seen it so */
     double runs_s;    /* since a decision first had plugins_run; or 0 */
-    double idle_s;    /* GONE_STUCK: since it last had a session */
+    double idle_s; /* it has taken none of the writes in question for so long */
+    double epoch;  /* an abort of this key or a later one ends them; or 0 */
     /* Since a look first had gone_fence_has_heard; or 0. */
     double first_heard_s;
 };
@@ -96,6 +107,7 @@ enum gone_step {
     GONE_STARTING, /* the same, because one may be booting */
     GONE_SPACED,   /* a fence is needed, but the last one is too recent */
     GONE_SPARED,   /* one target may be well: go on without it */
+    GONE_COVERED, /* an earlier abort has ended one target's writes: likewise */
     GONE_ALONE,    /* all may be well, and none is clear */
     GONE_ORDER,    /* request the fence */
     GONE_RUNNING,
@@ -106,15 +118,21 @@ enum gone_step {
 struct gone_decision {
     enum gone_step step;
     size_t fencer;    /* the member that orders go to, or that has failed */
-    size_t spared;    /* GONE_SPARED, GONE_STARTING: that target */
+    size_t spared; /* GONE_SPARED, GONE_COVERED, GONE_STARTING: that target */
     bool plugins_run; /* GONE_STARTING: they have been heard */
     bool keyless;     /* GONE_ORDER: as in export_name */
     bool refused;     /* GONE_FAILED: no proxy accepts the request */
-    const char *why;  /* GONE_FAILED; lent from the answers */
+    const char
+        *why; /* GONE_FAILED; lent from the answers; NULL: none is usable */
 };
 
 /* gone_fence_has_heard - has a heartbeat of that target arrived since the question? */
 bool gone_fence_has_heard(const struct gone_view *v, size_t target);
+
+/* gone_fence_gives_up - after GONE_FAILED, may VMs start without evidence about
+ * this target? */
+bool gone_fence_gives_up(const struct gone_view *v,
+                         const struct gone_decision *d, size_t target);
 
 /* gone_fence_decide - the next step for one LUN. */
 struct gone_decision gone_fence_decide(const struct gone_view *v);

@@ -65,6 +65,8 @@ struct block {
     bool told_preceded; /* by the keeper */
     bool many_paths;    /* the keeper has logged that there are too many */
 
+    _Atomic uint64_t last_key;            /* of a registration */
+    _Atomic uint64_t doubt_key, doubt_ms; /* lun_doubt; written in this order */
     atomic_uint refs;
     atomic_uint inflight;
     struct cohort requests;
@@ -90,7 +92,7 @@ struct block {
     uint64_t size;
     uint32_t block_size;
     struct device_facts facts; /* of the last device */
-    bool readonly, wrong_id;
+    bool readonly, wrong_id, was_nvme;
     bool stop;
     bool drop_lock;   /* as soon as nothing of ours may still take effect */
     bool marked;      /* block_key_mark_locked has written */

@@ -307,12 +307,16 @@ may_be_flush(const struct block_request *r, int error)
 static void
 note_given_up(const struct block_request *r, int error)
 {
-    if (!r->q->b->drains && lun_op_writes(r->io.op) && error < 0 &&
-        (lun_error_class(error) == LUN_CLASS_PATH ||
-         (error == -EBADE && (r->has_copy || block_unwanted(r)))))
-        key_owner_note(r->q->b->key,
-                       (struct key_event){.kind = KEY_EV_WRITE_FAILED,
-                                          .no = r->io.registration_no});
+    struct block *b = r->q->b;
+    bool may_be_held = lun_error_class(error) == LUN_CLASS_PATH ||
+                       (error == -EBADE && (r->has_copy || block_unwanted(r)));
+
+    if (b->drains || !lun_op_writes(r->io.op) || error >= 0 || !may_be_held)
+        return;
+    b->doubt_key = key_owner_view(b->key).key ?: b->last_key;
+    b->doubt_ms = clock_ms();
+    key_owner_note(b->key, (struct key_event){.kind = KEY_EV_WRITE_FAILED,
+                                              .no = r->io.registration_no});
 }
 
 /* It has come back to an owner who wants it. */

@@ -52,5 +52,5 @@ restart_vm 8 "only detour-health runs on b"
 
 crash 9
 check "no proxy starts: the VM starts with a warning" \
-    grep -qz 'peer b, .*clear, but .*not fenced.*all clear' <(ask_gone a --any)
+    grep -qz 'peer b, .*clear, but .*not fenced.*not confirmed' <(ask_gone a --any)
 lab_end

@@ -27,7 +27,7 @@ costs() {
     started=$(for _ in {1..5}; do
         for _ in {1..4}; do ask_gone a --any --wait 60s "${@:3}" & done
         wait
-    done | grep -c '^all clear')
+    done | grep -cE '^(all clear|not confirmed)')
     is "$2: starts and resets" "$started $(($(resets) - before))" "20 $1"
 }
 

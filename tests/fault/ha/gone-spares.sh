@@ -24,7 +24,7 @@ start_hosts
 
 isolate c
 check "c is silent: a VM starts, with a warning" \
-    grep -z 'peer c, .*clear, but .*not fenced.*all clear' <(ask_gone a --any --wait 60s)
+    grep -z 'peer c, .*clear, but .*not fenced.*not confirmed' <(ask_gone a --any --wait 60s)
 check_fails "c reaches nobody: its own start waits" 'peer a, .*not clear.*no other host' \
     ask_gone c --any --wait 20s
 is "nobody was fenced" "$(array preempts)" ''

@@ -18,7 +18,7 @@ static struct restart {
     uint64_t died, time;
     uint64_t fenced;                   /* last before the restart, or 0 */
     uint64_t warned_of, without_proxy; /* sets of hosts */
-    uint64_t keyless, with_paths;      /* likewise */
+    uint64_t keyless;                  /* likewise */
     bool unreserved;
 } * restarts;
 
@@ -55,9 +55,6 @@ judge_restart(const struct vm *old, enum fault_kind cause)
     EACH_HOST(h) {
         if (!keys_of(h->paths, old->volume->lun))
             r->keyless |= h->bit;
-        EACH_PATH(p, h) {
-            r->with_paths |= p->state == PATH_RUNNING ? h->bit : 0;
-        }
     }
     r->unreserved = !reservations[old->volume->lun].type;
     restarts = r;
@@ -121,14 +118,14 @@ outlasts_lease(const struct restart *r, const struct task *t)
     return true;
 }
 
-/* gone --any takes a host for alive if only its proxy is down.  Where fences are
- * costly it also spares a silent one, and says so. */
+/* gone --any leaves a host's own writes alone if only its proxy is down.  Where
+ * fences are costly it also spares a silent one, and says so. */
 static bool
 was_spared(const struct restart *r, const struct host *h)
 {
-    return r->cause == VANISH && ((r->without_proxy & h->bit) ||
-                                  (h == r->from && (r->warned_of & h->bit) &&
-                                   !site_aborts_cheaply()));
+    return r->cause == VANISH &&
+           ((r->without_proxy & h->bit) ||
+            ((r->warned_of & h->bit) && !site_aborts_cheaply()));
 }
 
 /* It was fenced while it was silent, and nobody could see it die. */
@@ -175,16 +172,6 @@ owes_own_abort(const struct task *t)
            judge_last(h, t->command.lun, WROTE) > h->booted;
 }
 
-/* The peer continues on another controller during a slow abort, and cannot fence
- * itself.  Only the dead client would have waited for a fence. */
-static bool
-is_on_peers_lost_controller(const struct restart *r, const struct task *t)
-{
-    return site.transport == NVME && !task_is_connected(t) && t->aborted &&
-           t->returned && t->returned < r->time &&
-           (r->with_paths & t->path->host->bit);
-}
-
 /* Those that are off at that time, or before they can have read the keys. */
 static uint64_t
 hosts_that_miss(uint64_t time)
@@ -222,10 +209,8 @@ allowance_of(const struct restart *r, const struct task *t)
         return NOT_ALLOWED;
     if (was_unreserved_unnoticed(r, t))
         return ALLOW_UNRESERVED;
-    if (h != r->from && is_on_peers_lost_controller(r, t))
-        return ALLOW_NVME_OWN;
     if (h != r->from)
-        return was_spared(r, h) ? ALLOW_EARLY_START : NOT_ALLOWED;
+        return NOT_ALLOWED;
     if (owes_own_abort(t))
         return NOT_ALLOWED;
     if (was_spared(r, h) || died_unnoticed(r) || was_heard_elsewhere(r) ||

@@ -36,6 +36,19 @@ check "settled waits for a write that has just begun" \
     holds '!stale' seeds=20 think_ms=2000 bulk=no story='hang:1+2 kill-vm:1'
 check "a killed VM's writes that wait for room in a busy device are dropped" \
     holds '!stale && !failovers' seeds=8 think_ms=500 story='burst:1@0.5+12 kill-vm:1@4'
+check "gone waits for the fence of an NVMe peer that has carried a write" \
+    holds '!stale || allowed ~ /NVME_OWN/' seeds=8 transport=nvme think_ms=300 "${HASTY[@]}" abort_ms=15000 \
+    story='unplug:1+20 cut:2/1@2.4+30 death:1@5.3+30'
+check "but does not repeat a fence that the client has completed" \
+    holds 'fences <= 3' seeds=4 hosts=4 transport=nvme bulk=no "${HASTY[@]}" \
+    story='unplug:1+40 cut:2@3+9 death:4@25+20'
+check "gone does not give up because the only fencer is drained for a moment" \
+    holds '!stale' seeds=6 hosts=2 think_ms=300 bulk=no abort_ms=25000 story='cut:2+30 death:2@0.5+30 drain:1@7+2'
+check "nor if it is drained at first" \
+    holds '!stale' seeds=4 hosts=2 think_ms=300 bulk=no story='drain:1+12 cut:2@1+30 death:2@1.5+30'
+check "gone fences a frozen peer that has carried the writes of a host that has booted" \
+    holds '!stale' seeds=6 bulk=no aborts=silent "${HASTY[@]}" \
+    story='redirect:1+30 hang:2@1+25 pause-proxy:2@1.2+25 vanish:1@1.3+0.2 stop-plugin:1@1.4+25'
 
 site=(seeds=3 connections=1 noop_s=2 polling_s=1 selector=round-robin)
 check "gone repeats a fence that meets a port in transition" \

@@ -739,10 +739,13 @@ static void
 test_share_tells_its_successor_of_a_failed_write(void **state)
 {
     static char rundir[] = "/tmp/share.XXXXXX";
+    char booted[64];
 
     config.rundir = mkdtemp(rundir);
     assert_true(successor_is_spoiled(state, true));
     assert_false(successor_is_spoiled(state, false));
+    snprintf(booted, sizeof booted, "%s/proxy-vm1.booted", rundir);
+    assert_int_equal(unlink(booted), 0);
     assert_int_equal(rmdir(rundir), 0);
 }
 

@@ -676,16 +676,29 @@ test_gone_is_clear_when_every_line_is(void **state)
     json_decref(none);
 }
 
-/* Is c, which answers so about vm1, to be fenced? */
+/* Is c to be fenced for vm1?  It answers with of_c, and d with of_d. */
+static bool
+target_of(const struct gone *g, const char *of_c, const char *of_d,
+          const char *line_text, struct gone_target *t)
+{
+    json_auto_t *c = of_c ? parse(of_c) : NULL, *d = of_d ? parse(of_d) : NULL;
+    json_auto_t *line = parse(line_text);
+    const struct gone_word words[] = {
+        {.peer = &hosts[0]},
+        {.peer = &hosts[1]},
+        {.peer = &hosts[2], .proxy = c, .unreachable = !c},
+        {.peer = &hosts[3], .proxy = d},
+    };
+
+    return gone_target_of(g, words, 2, &luns[0], line, t);
+}
+
 static bool
 is_target(const char *proxy, const char *line_text)
 {
     const struct gone g = {&config, dead, 1, "vm1", false};
-    json_auto_t *answer = parse(proxy), *line = parse(line_text);
-    const struct gone_word w = {.peer = &hosts[2], .proxy = answer};
-    struct gone_target t;
 
-    return gone_target_of(&g, &w, "vm1", line, &t);
+    return target_of(&g, proxy, NULL, line_text, &(struct gone_target){0});
 }
 
 #define PATHLESS "'state': 'waiting', 'reason': 'no path', "
@@ -727,25 +740,64 @@ test_gone_waits_only_briefly_for_a_rebooted_hosts_own_fence(void **state)
     assert_true(is_target(REBOOTED("40"), "{'clear': true}"));
 }
 
-static bool
-waits_after_failed_fence(const char *proxy)
+#define CLEAR "{'clear': true}"
+
+static void
+test_gone_takes_a_rebooted_host_for_a_carrier(void **state)
 {
     const struct gone g = {&config, dead, 1, "vm1", false};
-    json_auto_t *answer = parse(proxy);
-    const struct gone_word w = {.peer = &hosts[2], .proxy = answer};
     struct gone_target t;
 
-    assert_true(gone_target_of(&g, &w, "vm1", NULL, &t));
-    return t.rebooted;
+    (void)state;
+    assert_true(target_of(&g, REBOOTED("40"), NULL, CLEAR, &t));
+    assert_true(t.carrier && t.dated && t.idle_s > 39 && t.idle_s < 41);
+    assert_true(target_of(&g, DIRECT(PATHLESS QUIET), NULL, CLEAR, &t));
+    assert_false(t.carrier);
 }
 
 static void
-test_gone_waits_five_minutes_if_a_rebooted_hosts_fence_fails(void **state)
+test_gone_takes_one_of_two_dead_hosts_for_a_carrier(void **state)
 {
+    struct gone g = {&config, dead, 2, "vm1", false};
+    struct gone_target t;
+
     (void)state;
-    assert_true(waits_after_failed_fence(REBOOTED("40")));
-    assert_false(waits_after_failed_fence(REBOOTED("301")));
-    assert_false(waits_after_failed_fence(DIRECT(PATHLESS QUIET)));
+    assert_true(target_of(&g, NULL, NULL, CLEAR, &t) && t.carrier);
+    g = (struct gone){&config, dead + 1, 1, "vm1", false};
+    assert_true(target_of(&g, NULL, NULL, CLEAR, &t) && !t.carrier);
+}
+
+static void
+test_gone_fences_for_a_failed_carried_write_only_after_a_death(void **state)
+{
+    const char *doubts =
+        DIRECT(SERVING ", 'doubt': {'epoch': 7, 'age_s': 3}, " QUIET);
+    const char *booted =
+        DIRECT("'carriers': {'unfenced': {'c': false}, 'age_s': 2}");
+    struct gone g = {&config, dead, 1, "vm1", false};
+    struct gone_target t;
+
+    (void)state;
+    assert_true(target_of(&g, doubts, NULL, CLEAR, &t));
+    assert_true(t.carrier && t.epoch > 6);
+    g = (struct gone){&config, dead, 0, "vm1", true};
+    assert_false(target_of(&g, doubts, NULL, CLEAR, &t));
+    assert_true(target_of(&g, doubts, booted, CLEAR, &t));
+}
+
+static void
+test_gone_warning_is_no_evidence_and_fails_if_strict(void **state)
+{
+    json_auto_t *lines = parse("[" CLEAR ", {'clear': true, 'warning': 'x'}]");
+
+    (void)state;
+    assert_true(gone_clear(lines));
+    assert_false(gone_has_evidence(lines));
+    gone_insist(lines);
+    assert_false(gone_clear(lines));
+    assert_true(field_is(json_array_get(lines, 1), "reason", "x"));
+    json_array_remove(lines, 1);
+    assert_true(gone_has_evidence(lines));
 }
 
 static void
@@ -769,7 +821,10 @@ main(void)
         T(test_gone_no_proxy),
         T(test_gone_fences_a_peer_that_answers_only_if_it_is_stuck),
         T(test_gone_waits_only_briefly_for_a_rebooted_hosts_own_fence),
-        T(test_gone_waits_five_minutes_if_a_rebooted_hosts_fence_fails),
+        T(test_gone_takes_a_rebooted_host_for_a_carrier),
+        T(test_gone_takes_one_of_two_dead_hosts_for_a_carrier),
+        T(test_gone_fences_for_a_failed_carried_write_only_after_a_death),
+        T(test_gone_warning_is_no_evidence_and_fails_if_strict),
         T(test_gone_takes_a_list_of_luns),
         T(test_gone_any_waits_unless_the_client_was_heard_since),
         T(test_gone_any_judges_an_older_proxy_by_its_connections),

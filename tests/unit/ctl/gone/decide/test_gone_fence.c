@@ -370,12 +370,116 @@ test_missing_answer_decides_nothing_for_a_while(void **state)
     assert_step(GONE_WATCH);
 }
 
+static bool
+gives_up(void)
+{
+    struct gone_decision d = gone_fence_decide(&v);
+
+    assert_int_equal(d.step, GONE_FAILED);
+    return gone_fence_gives_up(&v, &d, 0);
+}
+
+static void
+all_refuse(double for_s)
+{
+    for (size_t i = 0; i < 2; i++)
+        json_object_update_new(
+            v.answers[i], json_pack("{s:b, s:s, s:f}", "ready", 0, "unable",
+                                    "it is drained", "unable_s", for_s));
+}
+
+static void
+test_own_writes_get_30_s_and_carried_ones_5_minutes(void **state)
+{
+    (void)state;
+    fence(0, "failed", 10);
+    knows(1, "heard_s", json_real(29));
+    assert_false(gives_up());
+    knows(1, "heard_s", json_real(299));
+    assert_true(gives_up());
+    v.targets[0].carrier = true;
+    assert_false(gives_up());
+    knows(1, "heard_s", json_real(300));
+    assert_true(gives_up());
+    v.targets[0].blocks = true;
+    v.after_s = 5;
+    assert_false(gives_up());
+}
+
+static void
+test_rebooted_host_is_awaited_for_5_minutes_of_its_uptime(void **state)
+{
+    (void)state;
+    v.targets[0] = (struct gone_target){
+        .cause = GONE_STUCK, .carrier = true, .dated = true, .idle_s = 299};
+    all_refuse(100);
+    assert_false(gives_up());
+    v.targets[0].idle_s = 301;
+    assert_true(gives_up());
+}
+
+static void
+test_refusal_that_may_pass_ends_no_wait(void **state)
+{
+    (void)state;
+    knows(1, "heard_s", json_real(1000));
+    all_refuse(2);
+    assert_false(gives_up());
+    fence(0, "running", 1);
+    assert_step(GONE_RUNNING);
+    json_object_del(v.answers[0], "fence");
+    v.after_s = GONE_OWN_S;
+    assert_true(gives_up());
+    v.after_s = 3;
+    all_refuse(31);
+    assert_true(gives_up());
+}
+
+static void
+test_refusal_delays_nothing_that_needs_no_fence(void **state)
+{
+    (void)state;
+    v.cheap = false;
+    all_refuse(2);
+    assert_step(GONE_SPARED);
+}
+
+static void
+test_proxies_that_know_no_fences_give_no_evidence(void **state)
+{
+    (void)state;
+    json_object_clear(v.answers[0]);
+    json_object_clear(v.answers[1]);
+    assert_true(gives_up());
+}
+
+static void
+test_completed_abort_of_the_key_spares_a_carrier(void **state)
+{
+    (void)state;
+    v.targets[0] = (struct gone_target){.cause = GONE_STUCK,
+                                        .carrier = true,
+                                        .dated = true,
+                                        .seen_s = 3,
+                                        .epoch = 7};
+    knows(1, "aborted", json_integer(6));
+    assert_step(GONE_ORDER);
+    knows(1, "aborted", json_integer(7));
+    assert_step(GONE_COVERED);
+}
+
 int
 main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         T(test_silent_host_is_fenced_once),
+        T(test_own_writes_get_30_s_and_carried_ones_5_minutes),
+        T(test_rebooted_host_is_awaited_for_5_minutes_of_its_uptime),
+        T(test_refusal_that_may_pass_ends_no_wait),
+        T(test_refusal_delays_nothing_that_needs_no_fence),
+        T(test_proxies_that_know_no_fences_give_no_evidence),
+        T(test_completed_abort_of_the_key_spares_a_carrier),
         T(test_costly_fence_needs_more_than_silence),
         T(test_costly_fence_of_a_stuck_peer_leaves_a_silent_host_out),
         T(test_host_that_reaches_nobody_sends_no_costly_fence),

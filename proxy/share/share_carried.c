@@ -1,0 +1,199 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Remembers carried writes that no session shows any more, for detourctl gone.
+ *
+ * As a carrier: on NVMe, a host cannot end a write that Linux has failed.  The
+ * client has it fenced, but may die first.
+ *
+ * As a client: after a boot, the plugins' state files name the peers that carried
+ * their writes.  A plugin fences those when it starts, but its VMs may start
+ * elsewhere first. */
+#include <dirent.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/file/shared.h"
+#include "lun/keys/key.h"
+#include "lun/keys/notice.h"
+#include "lun/state.h"
+#include "proxy/share/share_impl.h"
+
+/* A client that has outlived such a write by this long has dealt with it. */
+#define OUTLIVED_MS 300000
+
+/* ---- writes that this host has carried ----------------------------------- */
+
+static struct lun_options
+notices_of(const struct share *s)
+{
+    return (struct lun_options){.rundir = s->hosts->rundir,
+                                .name = s->config->name};
+}
+
+/* The newer of this process's and its predecessor's. */
+static struct lun_doubt
+doubt_locked(const struct share *s, const struct lun_status *st)
+{
+    return st->doubt.since_ms ? st->doubt : s->carried.inherited;
+}
+
+void
+share_carried_save_locked(struct share *s, const struct lun_status *st)
+{
+    const struct lun_options opt = notices_of(s);
+    struct lun_doubt d = doubt_locked(s, st);
+    bool recent = d.since_ms && clock_ms() < d.since_ms + OUTLIVED_MS;
+    uint64_t key = recent ? d.key : 0;
+
+    if (key != s->carried.saved_key)
+        notice_post(&opt, NOTICE_CARRIED, s->hosts->self->number, key);
+    s->carried.saved_key = key;
+}
+
+static bool
+all_have_outlived(const struct share *s, uint64_t since_ms,
+                  const _Atomic uint64_t *heard_ms)
+{
+    for (size_t i = 0; i < s->config->nhosts; i++) {
+        const struct config_host *h = s->config->hosts[i];
+        uint64_t last_ms = heard_ms[h - s->hosts->hosts];
+        bool died_before = last_ms && last_ms + OUTLIVED_MS < since_ms;
+
+        if (h != s->hosts->self && !died_before &&
+            last_ms < since_ms + OUTLIVED_MS)
+            return false;
+    }
+    return true;
+}
+
+/* returns: NULL if there is none */
+static json_t *
+report_doubt_locked(const struct share *s, const _Atomic uint64_t *heard_ms)
+{
+    struct lun_status st = {0};
+    struct key key = {0};
+    struct lun_doubt d;
+
+    if (s->open)
+        lun_get_status(s->lun, &st);
+    d = doubt_locked(s, &st);
+    if (!d.since_ms || all_have_outlived(s, d.since_ms, heard_ms))
+        return NULL;
+    key_unpack(d.key, &key);
+    return json_pack("{s:I, s:f}", "epoch", (json_int_t)key.epoch, "age_s",
+                     (double)(clock_ms() - d.since_ms) / 1000);
+}
+
+/* ---- peers that have carried this host's writes -------------------------- */
+
+static uint64_t
+peers_in_file(const struct share *s, const char *name)
+{
+    char path[PATH_MAX];
+    struct state state;
+    uint64_t set = 0;
+
+    snprintf(path, sizeof path, "%s/%s", s->hosts->statedir, name);
+    SCOPED_FD fd = shared_open(path, O_RDONLY, 0);
+    if (fd < 0 || state_peek(fd, &state) < 0)
+        return 0;
+    for (size_t i = 0; i < s->config->nhosts; i++)
+        for (size_t k = 0; k < state.npeers; k++)
+            if (s->config->hosts[i] != s->hosts->self &&
+                strcmp(state.peers[k], s->config->hosts[i]->name) == 0)
+                set |= UINT64_C(1) << i;
+    return set;
+}
+
+/* LUN and client names may contain dots; an ambiguous name counts. */
+static uint64_t
+peers_in_state_files(const struct share *s)
+{
+    size_t len = strlen(s->config->name);
+    DIR *dir = opendir(s->hosts->statedir);
+    uint64_t set = 0;
+
+    if (!dir)
+        return 0;
+    for (const struct dirent *e; (e = readdir(dir));)
+        if (strncmp(e->d_name, s->config->name, len) == 0 &&
+            e->d_name[len] == '.')
+            set |= peers_in_file(s, e->d_name);
+    closedir(dir);
+    return set;
+}
+
+/* This file says that no peer is left from before the boot. */
+static void
+booted_path(const struct share *s, char path[PATH_MAX])
+{
+    snprintf(path, PATH_MAX, "%s/proxy-%s.booted", s->hosts->rundir,
+             s->config->name);
+}
+
+void
+share_carried_follow_locked(struct share *s)
+{
+    char path[PATH_MAX];
+    uint64_t named;
+
+    if (!s->carried.unfenced)
+        return;
+    pthread_mutex_unlock(&s->lock);
+    named = peers_in_state_files(s);
+    pthread_mutex_lock(&s->lock);
+    s->carried.unfenced &= named;
+    booted_path(s, path);
+    if (!s->carried.unfenced)
+        (void)mknod(path, S_IFREG | 0600, 0);
+}
+
+/* returns: NULL if there are none */
+static json_t *
+report_carriers_locked(const struct share *s)
+{
+    uint64_t age_ms = clock_ms() - s->carried.began_ms;
+    uint64_t set =
+        age_ms < OUTLIVED_MS ? s->carried.carriers : s->carried.unfenced;
+    json_t *hosts = set ? json_object() : NULL;
+
+    if (!hosts)
+        return NULL;
+    for (size_t i = 0; i < s->config->nhosts; i++)
+        if (set >> i & 1)
+            json_object_set_new(hosts, s->config->hosts[i]->name,
+                                json_boolean(s->carried.unfenced >> i & 1));
+    return json_pack("{s:o, s:f}", "unfenced", hosts, "age_s",
+                     (double)age_ms / 1000);
+}
+
+/* ---- both ---------------------------------------------------------------- */
+
+void
+share_carried_init(struct share *s)
+{
+    const struct lun_options opt = notices_of(s);
+    uint64_t key = notice_read(&opt, NOTICE_CARRIED, s->hosts->self->number);
+    char path[PATH_MAX];
+
+    s->carried.began_ms = clock_ms();
+    s->carried.saved_key = key;
+    if (key)
+        s->carried.inherited = (struct lun_doubt){key, s->carried.began_ms};
+    booted_path(s, path);
+    if (access(path, F_OK) < 0)
+        s->carried.carriers = s->carried.unfenced = peers_in_state_files(s);
+    if (!s->carried.carriers)
+        (void)mknod(path, S_IFREG | 0600, 0);
+}
+
+json_t *
+share_carried_report(struct share *s, const _Atomic uint64_t *heard_ms)
+{
+    SCOPED_LOCK(&s->lock);
+    return json_pack("{s:o*, s:o*}", "doubt", report_doubt_locked(s, heard_ms),
+                     "carriers", report_carriers_locked(s));
+}
