@@ -44,7 +44,13 @@ fault_note_peer(const struct fault_state *f, struct fault_peer *p,
             p->grace_ms = 0;
         p->outage_ms = outage_ms;
         p->grace_ms = MAX(p->grace_ms, outage_ms + ms);
+        p->long_grace_ms = MAX(p->long_grace_ms, outage_ms + 2 * ms);
     }
+    /* If the array keeps dropping connections, the peer's next outage can fall
+     * between two faults of the route. */
+    if (outage_ms < p->long_grace_ms)
+        p->long_grace_ms = MAX(p->long_grace_ms,
+                               outage_ms + 2 * (uint64_t)FAULT_GRACE_LEAST_MS);
     if (ready && fault_is_shared(f, p))
         p->ready_ms = now_ms;
 }
@@ -63,6 +69,6 @@ fault_in_grace(const struct fault_state *f, const struct fault_peer *p,
         now_ms < p->outage_ms + FAULT_GRACE_MOST_MS)
         return true;
     if (recovering)
-        return now_ms < p->grace_ms + (p->grace_ms - p->outage_ms);
+        return now_ms < p->long_grace_ms;
     return fault_is_shared(f, p) && now_ms < p->grace_ms;
 }

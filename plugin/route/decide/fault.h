@@ -50,9 +50,10 @@ struct fault_state {
 
 /* The last outage that a peer shared.  All zeroes: there was none. */
 struct fault_peer {
-    uint64_t outage_ms; /* when it last had no access */
-    uint64_t ready_ms;  /* when it was last ready after such an outage */
-    uint64_t grace_ms;  /* when the old route's time to recover ends */
+    uint64_t outage_ms;     /* when it last had no access */
+    uint64_t ready_ms;      /* when it was last ready after such an outage */
+    uint64_t grace_ms;      /* when the old route's time to recover ends */
+    uint64_t long_grace_ms; /* the same while it is recovering; never reduced */
 };
 
 /* fault_note - the route has a fault, and has kept us waiting for wait_ms.

@@ -194,6 +194,45 @@ test_earlier_outage_delays_no_failover(void **state)
     assert_in_range(until_failover(w), 100, 300);
 }
 
+/* The route has had a shared outage from 1000 until end_ms, and has served again. */
+static struct fault_peer
+after_shared_outage(uint64_t end_ms)
+{
+    const struct fault_state f = {.kind = FAULT_GONE, .began_ms = 1000};
+    struct fault_peer p = {0};
+
+    fault_note_peer(&f, &p, end_ms, true, end_ms);
+    return p;
+}
+
+static void
+test_short_outage_takes_no_time_from_a_recovering_route(void **state)
+{
+    const struct fault_state f = {.kind = FAULT_GONE, .began_ms = 5000};
+    struct fault_peer p = after_shared_outage(4000);
+
+    (void)state;
+    fault_note_peer(&f, &p, 5100, true, 5100);
+    assert_true(fault_in_grace(&f, &p, true, 15999));
+    assert_false(fault_in_grace(&f, &p, true, 16000));
+    assert_false(fault_in_grace(&f, &p, false, 8100));
+}
+
+static void
+test_outage_out_of_step_counts_only_after_a_shared_one(void **state)
+{
+    const struct fault_state f = {.kind = FAULT_GONE, .began_ms = 10000};
+    struct fault_peer p = after_shared_outage(3000), unshared = {0};
+
+    (void)state;
+    fault_note_peer(&f, &p, 9000, true, 10000);
+    assert_true(fault_in_grace(&f, &p, true, 14999));
+    assert_false(fault_in_grace(&f, &p, true, 15000));
+    assert_false(fault_in_grace(&f, &p, false, 10000));
+    fault_note_peer(&f, &unshared, 9000, true, 10000);
+    assert_false(fault_in_grace(&f, &unshared, true, 10000));
+}
+
 static const char *
 wait_name(const struct world *w)
 {
@@ -263,6 +302,8 @@ main(void)
         ROUTE_TEST(test_impaired_peer_is_better_than_no_path),
         ROUTE_TEST(test_time_to_recover_grows_with_the_outage),
         ROUTE_TEST(test_earlier_outage_delays_no_failover),
+        ROUTE_TEST(test_short_outage_takes_no_time_from_a_recovering_route),
+        ROUTE_TEST(test_outage_out_of_step_counts_only_after_a_shared_one),
         ROUTE_TEST(test_costly_fence_waits_for_linux_while_a_path_works),
         ROUTE_TEST(test_optional_waits_share_one_budget),
         ROUTE_TEST(test_blocked_paths_are_left_only_for_a_peer),
