@@ -75,7 +75,7 @@ extern const struct driver driver_nbd, driver_ublk;
  * false, too, if the module is not loaded or io_uring is disabled. */
 bool driver_ublk_is_complete(void);
 
-/* driver_ublk_set_deep - whether attach creates deep devices: common/ublk.h. */
+/* driver_ublk_set_deep - whether attach creates deep devices: common/linux/ublk.h. */
 void driver_ublk_set_deep(bool wanted);
 
 /* driver_search - find for a driver that lists device N as directory/prefixN.

@@ -30,7 +30,7 @@
 #include "common/config/config_value.h"
 #include "common/daemon.h"
 #include "common/file/device_record.h"
-#include "common/kernel.h"
+#include "common/linux/kernel.h"
 #include "common/log.h"
 #include "common/memory.h"
 #include "common/control/shutdown.h"

@@ -20,7 +20,7 @@
 #include "common/log.h"
 #include "common/nbd/nbd.h"
 #include "common/scoped.h"
-#include "common/ublk.h"
+#include "common/linux/ublk.h"
 #include "device/driver.h"
 #include "device/users.h"
 

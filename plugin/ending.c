@@ -24,7 +24,7 @@
 #include "common/control/restarts.h"
 #include "common/control/tick.h"
 #include "common/log.h"
-#include "common/submitters.h"
+#include "common/linux/submitters.h"
 #include "lun/flushes.h"
 #include "plugin/front/clients.h"
 #include "plugin/front/door.h"

@@ -406,7 +406,7 @@ serve_device(const struct ublk_device *d)
     return ublk_serve(d, threads);
 }
 
-/* detour-device asks for it in the name of the export: common/ublk.h. */
+/* detour-device asks for it in the name of the export: common/linux/ublk.h. */
 static bool
 device_is_served(void)
 {

@@ -14,7 +14,7 @@
 #include "common/config/config_last.h"
 #include "common/link/certs.h"
 #include "common/log.h"
-#include "common/submitters.h"
+#include "common/linux/submitters.h"
 #include "plugin/ending.h"
 #include "plugin/front/clients.h"
 #include "plugin/front/door.h"

@@ -23,7 +23,7 @@
 #include "common/file/shared.h"
 #include "common/listen.h"
 #include "common/log.h"
-#include "common/submitters.h"
+#include "common/linux/submitters.h"
 #include "common/control/watchdog.h"
 #include "common/link/certs.h"
 #include "common/control/control.h"

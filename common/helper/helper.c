@@ -9,7 +9,7 @@
 #include <sys/socket.h>
 
 #include "common/log.h"
-#include "common/submitters.h"
+#include "common/linux/submitters.h"
 #include "common/scoped.h"
 #include "common/thread.h"
 

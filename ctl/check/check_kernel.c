@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The running kernel, against what this release knows of it. */
-#include "common/kernel.h"
+#include "common/linux/kernel.h"
 #include "ctl/check/check.h"
 #include "ctl/system/disk.h"
 #include "ctl/system/text.h"

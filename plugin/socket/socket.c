@@ -16,7 +16,7 @@
 
 #include "common/file/shared.h"
 #include "common/log.h"
-#include "common/submitters.h"
+#include "common/linux/submitters.h"
 #include "common/nbd/nbd.h"
 #include "common/thread.h"
 #include "common/control/unix_socket.h"

@@ -22,7 +22,7 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
-#include "common/kernel.h"
+#include "common/linux/kernel.h"
 #include "common/log.h"
 #include "common/scoped.h"
 #include "common/thread.h"

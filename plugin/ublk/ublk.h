@@ -11,7 +11,7 @@
 
 #include <stdbool.h>
 
-#include "common/ublk.h"
+#include "common/linux/ublk.h"
 #include "plugin/io/request.h"
 
 struct ublk_device {

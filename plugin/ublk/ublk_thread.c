@@ -29,7 +29,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/submitters.h"
+#include "common/linux/submitters.h"
 #include "lun/arena.h"
 #include "lun/buffers.h"
 #include "plugin/front/front.h"

@@ -17,7 +17,7 @@
 #include "common/file/shared.h"
 #include "common/limit.h"
 #include "common/log.h"
-#include "common/submitters.h"
+#include "common/linux/submitters.h"
 #include "common/thread.h"
 #include "plugin/front/listeners.h"
 #include "plugin/front/selinux.h"

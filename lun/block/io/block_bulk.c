@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/submitters.h"
+#include "common/linux/submitters.h"
 #include "lun/block/io/io_impl.h"
 #include "lun/disk/quirk.h"
 #include "lun/wall_clock.h"

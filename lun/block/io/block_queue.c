@@ -17,7 +17,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/rules.h"
-#include "common/submitters.h"
+#include "common/linux/submitters.h"
 #include "lun/block/io/io_impl.h"
 #include "lun/block/key/key.h"
 #include "lun/buffers.h"

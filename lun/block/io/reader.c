@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <poll.h>
 
-#include "common/submitters.h"
+#include "common/linux/submitters.h"
 #include "lun/block/io/io_impl.h"
 
 static bool

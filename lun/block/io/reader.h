@@ -3,7 +3,7 @@
  *
  * A direct pread(2) of a block device sleeps uninterruptibly.  The process would
  * keep its locks and sockets, and get no successor, until the array answers.  A
- * request of io_uring outlives the process instead (common/submitters.h), and this
+ * request of io_uring outlives the process instead (common/linux/submitters.h), and this
  * ring holds no lock.
  */
 #ifndef DETOUR_LUN_BLOCK_READER_H

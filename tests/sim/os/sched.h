@@ -51,7 +51,7 @@ void process_kill(struct process *p);
 _Noreturn void process_exit(int status);
 
 /* ring_exit_thread - what io_uring does when the current thread exits.
- * ring_exit_process - process_exit as in common/submitters.h. */
+ * ring_exit_process - process_exit as in common/linux/submitters.h. */
 void ring_exit_thread(void);
 _Noreturn void ring_exit_process(int status);
 

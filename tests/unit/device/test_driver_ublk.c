@@ -17,7 +17,7 @@
 #include <cmocka.h>
 
 #include "common/nbd/nbd.h"
-#include "common/ublk.h"
+#include "common/linux/ublk.h"
 #include "device/driver.h"
 #include "tests/unit/skip.h"
 
@@ -31,7 +31,7 @@ static struct {
     uint64_t features;
     int add_error, recovery_error, served_error, delete_error;
     int open_errno;
-    bool in_use; /* UBLK_DELETE_WAIT and UBLK_END_RECOVERY do not return */
+    bool in_use;  /* UBLK_DELETE_WAIT and UBLK_END_RECOVERY do not return */
     bool crashes; /* nor does UBLK_ADD */
     bool server_knows;
 } kernel;

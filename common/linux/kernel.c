@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The builds of Linux whose ublk driver is known to be faulty. */
-#include "common/kernel.h"
+#include "common/linux/kernel.h"
 
 #include <stdlib.h>
 #include <string.h>

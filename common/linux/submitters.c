@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Ends the threads that have used io_uring before their process exits. */
-#include "common/submitters.h"
+#include "common/linux/submitters.h"
 
 #include <poll.h>
 #include <pthread.h>

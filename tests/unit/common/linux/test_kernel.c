@@ -6,7 +6,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
-#include "common/kernel.h"
+#include "common/linux/kernel.h"
 
 static const struct {
     const char *release;

@@ -10,7 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/submitters.h"
+#include "common/linux/submitters.h"
 #include "common/thread.h"
 
 #define STATUS      7
