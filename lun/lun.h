@@ -207,7 +207,7 @@ struct lun_status {
                            probe_interval and probe_timeout */
     bool path_fence;    /* the kernel retries on another path, and we fence */
     bool unfenced_path; /* writes have stopped waiting for that fence */
-    bool spoiled;   /* the array may hold a write that the kernel has failed, or
+    bool spoiled; /* the array may hold a write that the kernel has failed, or
                      one from before a crash; lun_register fences it */
     struct lun_doubt
         doubt;      /* NVMe: the last such write, which outlasts spoiled */
@@ -302,6 +302,9 @@ struct lun_path_reads {
     uint64_t pending_ms;
     bool refused;         /* such a path has failed its read */
     struct lun_life life; /* only with send; also of NVMe */
+    /* NVMe, only with send: since then, each path has been seen empty, or has
+     * completed a read or write of any process. */
+    uint64_t moving_ms;
 };
 
 /* lun_read_paths - collect the reads that earlier calls have sent on each path,

@@ -196,7 +196,8 @@ note_evidence(struct monitor *m, bool was_lost)
             m->now.verdict.probed_ms;
     }
     if (hides_paths(m)) {
-        ms[EVIDENCE_WHOLE] = m->sample_ms[0];
+        /* Other processes' requests can take each turn of a silent path. */
+        ms[EVIDENCE_WHOLE] = MIN(m->sample_ms[0], m->survey.moving_ms);
         m->now.one_path = good > 1 && m->now.verdict.trouble_ms != 0;
     } else {
         ms[EVIDENCE_WHOLE] = m->survey.whole_ms;

@@ -36,6 +36,7 @@ read_paths(struct survey *s, struct lun *l, bool send, uint64_t now_ms)
     if (send) {
         s->sent_ms = now_ms;
         s->life = r.life;
+        s->moving_ms = MAX(s->moving_ms, r.moving_ms);
     }
     if (r.answer_ms) /* our own pause is no silence of that path */
         s->answer_ms = MIN(r.answer_ms + pause_ms(s), now_ms);

@@ -19,7 +19,8 @@ struct survey {
     bool impaired;      /* such a path's read is overdue, or has just failed */
     uint64_t next_ms;   /* when the next step is due; 0: none is */
     struct lun_life life;
-    uint64_t sent_ms; /* when reads were last sent, and life was sampled */
+    uint64_t moving_ms; /* as in lun_path_reads */
+    uint64_t sent_ms;   /* when reads were last sent, and life was sampled */
 
     /* private */
     uint64_t round_ms; /* the oldest read that a peer waits for; 0: none */

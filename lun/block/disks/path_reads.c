@@ -211,8 +211,9 @@ read_disks(struct block *b, struct device *d)
 }
 
 /* An NVMe path is in use while it has requests. */
-static struct lun_life
-sample_nvme(struct path_reads *all, const char *head, uint64_t probe_ms)
+static void
+sample_nvme(struct path_reads *all, const char *head, uint64_t probe_ms,
+            struct lun_path_reads *found)
 {
     struct nvme_path paths[LUN_PATH_MAX];
     size_t n = nvme_paths(head, paths, LUN_PATH_MAX);
@@ -226,7 +227,8 @@ sample_nvme(struct path_reads *all, const char *head, uint64_t probe_ms)
             life_sample_port(l, traffic_of_controller(head, &paths[i]));
         add_sampled(&sampled, l, t.commands > 0);
     }
-    return sum_up(&sampled);
+    found->life = sum_up(&sampled);
+    found->moving_ms = sampled.nused > 0 ? found->life.worked_ms : clock_ms();
 }
 
 struct lun_path_reads
@@ -238,7 +240,7 @@ path_reads_step(void *opaque, bool send, uint64_t probe_ms)
 
     found.answer_ms = collect(b, &found.refused);
     if (d && nvme_is_head(d->name))
-        found.life = sample_nvme(&b->disks->path_reads, d->name, probe_ms);
+        sample_nvme(&b->disks->path_reads, d->name, probe_ms, &found);
     else if (d)
         found.life = read_disks(b, d);
     device_put(d);
