@@ -361,14 +361,12 @@ gone_fence_decide(const struct gone_view *v)
     struct gone_decision d = {.fencer = choose_fencer(v)};
     const json_t *answer = answer_of(v, d.fencer);
     double fence_s = fence_age_s(last_fence(v));
+    bool pending = fence_is(answer, "running") || fence_is(answer, "failed");
 
-    if (v->returned && !fence_is(answer, "running") &&
-        !fence_is(answer, "failed")) {
-        d.step = GONE_NOTHING;
-    } else if (v->incomplete && v->incomplete_s < GONE_ANSWERS_S &&
-               v->after_s < fence_s && !v->returned) {
+    if (v->incomplete && v->incomplete_s < GONE_ANSWERS_S &&
+        v->after_s < fence_s && !v->returned) {
         d.step = GONE_WATCH;
-    } else if (v->ntargets == 0) {
+    } else if (v->ntargets == 0 || (v->returned && !pending)) {
         d.step = GONE_NOTHING;
     } else if (!v->returned &&
                (fence_s <= v->after_s || !rule_kept(RULE_GONE_FENCE))) {

@@ -67,8 +67,7 @@ struct gone_target {
     const struct config_host *host;
     enum gone_cause cause;
     bool blocks;      /* it may hold another host's writes, not only its own */
-    bool
-        carrier; /* it sends no such write any more, but the array may hold one */
+    bool carrier;     /* it sends no more of them, but the array may hold one */
     bool dated;       /* idle_s is known */
     bool off;         /* by --off-if */
     bool port_closed; /* it is up, but no proxy listens */
@@ -108,8 +107,8 @@ enum gone_step {
     GONE_SPACED,   /* a fence is needed, but the last one is too recent */
     GONE_SPARED,   /* one target may be well: go on without it */
     GONE_COVERED, /* an earlier abort has ended one target's writes: likewise */
-    GONE_ALONE,    /* all may be well, and none is clear */
-    GONE_ORDER,    /* request the fence */
+    GONE_ALONE,   /* all may be well, and none is clear */
+    GONE_ORDER,   /* request the fence */
     GONE_RUNNING,
     GONE_FENCED,
     GONE_FAILED,
@@ -117,7 +116,7 @@ enum gone_step {
 
 struct gone_decision {
     enum gone_step step;
-    size_t fencer;    /* the member that orders go to, or that has failed */
+    size_t fencer; /* the member that orders go to, or that has failed */
     size_t spared; /* GONE_SPARED, GONE_COVERED, GONE_STARTING: that target */
     bool plugins_run; /* GONE_STARTING: they have been heard */
     bool keyless;     /* GONE_ORDER: as in export_name */

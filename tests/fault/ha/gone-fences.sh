@@ -4,8 +4,8 @@
 # Of five hosts one is shut down, and one dies with a write in the array.
 #
 # Goal: a VM starts without a power switch or a LUN RESET, and its data stays.  A
-# silent host that lives is not fenced again in twenty starts.  An array that
-# refuses the fence blocks only the starts that would wait without it.
+# silent host that lives is not fenced again in twenty starts.  While the array
+# refuses the fence, no VM starts whose writes another dead host may have carried.
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../../lib/lab.sh"
@@ -76,10 +76,10 @@ is "the later starts cost no preempt or reset" "$(preempts_of c) $(resets)" "$fi
 
 power_off c
 array rule name=refuse op=5f sense=5/24/00 >/dev/null
-check "the array refuses the fence: hosts that are off are clear, with a warning" \
-    jq -ne 'input | .clear and any(.lines[]; .warning // "" | test("b cannot fence"))' \
-    <(ask_gone a c h4 h5 --json --wait 60s)
-check_fails "one that is only silent is not" 'peer c, .*not clear: .*b cannot fence' \
+check_fails "the array refuses the fence: a host that is off may have carried writes" \
+    'peer c, .*not clear: .*b cannot fence.*has carried.*5 minutes' \
+    ask_gone a c h4 h5 --wait 10s
+check_fails "one that is only silent is not clear either" 'peer c, .*not clear: .*b cannot fence' \
     ask_gone a h4 h5
 array forget refuse >/dev/null
 lab_end
