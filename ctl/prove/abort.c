@@ -282,8 +282,12 @@ run_storm(struct trial *t, struct storm *s)
     if (s->open > 0) /* after an error too, or they land during the next rule */
         trial_pause(t, TRIAL_LINGER_MS);
     for (unsigned round = 0; round < TRIAL_ROUNDS; round++) {
-        if (!err && t->parked[round].nexus)
+        if (!err && t->parked[round].nexus) {
+            /* A busy array answers late, which must not count as silence. */
+            if (t->dropped == 0)
+                wait_until(t, s->rounds[round].writes, clock_ms() + DROPPED_MS);
             count_answers(t, s, s->rounds[round].writes);
+        }
         way_close(&t->parked[round]);
     }
     return err ? err : count_late(t, s);

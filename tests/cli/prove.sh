@@ -124,13 +124,16 @@ lie reset-none "note abort-holder note abort-other fail reset skip path-fence" \
     "rule op=pr-out sa=5 sense=5/24/00" "rule op=reset abort=none"
 # The array ends the working path's writes too.
 lie path-hurts "note path-fence" "rule op=write port=2 lba=16512 initiator=*:prove status=aborted"
-lie reset-refused "fail reset fail reset-keys" "rule op=reset response=5"
+lie reset-refused "fail reset fail reset-keys skip reset-told" "rule op=reset response=5"
 lie key-by-hba "fail key-each skip keys-everywhere skip generation skip strangers \
 skip strangers-trim skip cut-off skip holder-cut-off skip cut-off-harmless \
 skip late-preempt skip attention skip path-returns skip abort-holder \
 skip abort-other skip reset skip reset-keys skip reset-told skip abort-told \
 skip path-fence skip detour" "set by-hba on"
 
+# An answer that takes seconds is late, and not missing.
+SLOW=${SLOW/1300/3000} lie late-answers "note abort-holder note abort-other skip path-fence" \
+    "rule op=pr-out sa=5 abort=none"
 lie slow-keys "" "rule op=pr-out sa=6 hold=before for=100"
 lie serial "note power-loss" "set serial on" "set no-aptpl on" "rule op=pr-out sa=6 hold=before for=100"
 lie uncounted "fail generation" "set skips-replace on"
@@ -145,12 +148,7 @@ lie standby-keys "note paths fail keys-everywhere skip detour" "port 3 2" \
 lie unavailable "skip paths skip identity skip keys-everywhere skip detour" "port 2 3"
 
 # What a busy machine may add to a lie; to all others a latency.
-declare -A BUSY=([many]=nothing [reset-none]="latency|reset-told|abort-told"
-    [reset-refused]="latency|reset-told|abort-told|detour")
-# A write that is not aborted completes only 200 ms before the proof stops waiting for it.
-for name in abort-{none,holder,late,refused}; do
-    BUSY[$name]="latency|abort-told"
-done
+declare -A BUSY=([many]=nothing [reset-refused]="latency|detour")
 
 array_up silent "rule op=read hold=before"
 prove "$device" >"$DIR/silent.said" &
