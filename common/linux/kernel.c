@@ -69,6 +69,14 @@ kernel_ublk_add_crashes(const char *release)
 }
 
 bool
+kernel_ublk_lacks_only_growth(const char *release)
+{
+    struct version v = parse(release);
+
+    return !is_before(v, 6, 5) && is_before(v, 6, 16);
+}
+
+bool
 kernel_ublk_has_threads(const char *release)
 {
     return !is_before(parse(release), 6, 16);

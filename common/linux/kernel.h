@@ -19,6 +19,10 @@ bool kernel_is_untested(const char *release);
  * source: it has 529d4d632788 without 011af85ccd87 */
 bool kernel_ublk_add_crashes(const char *release);
 
+/* kernel_ublk_lacks_only_growth - can its ublk driver do all that detour needs, except
+ * for resizing a device? */
+bool kernel_ublk_lacks_only_growth(const char *release);
+
 /* kernel_ublk_has_threads - can several threads serve one ublk queue?  Only root may
  * ask the driver for UBLK_F_PER_IO_DAEMON. */
 bool kernel_ublk_has_threads(const char *release);

@@ -3,6 +3,7 @@
 #include "common/linux/kernel.h"
 #include "ctl/check/check.h"
 #include "ctl/system/disk.h"
+#include "ctl/system/driver.h"
 #include "ctl/system/text.h"
 
 static void
@@ -46,6 +47,8 @@ check_kernel(struct check *k)
                   "Linux %s is newer than " KERNEL_NEWEST_TESTED
                   ", the last series with which this release was tested.",
                   release);
+    if (k->config && driver_is_slower(k->sysroot, k->config))
+        check_add(k, CHECK_NOTE, "driver", DRIVER_ADVICE, DRIVER_SLOWER);
     for (size_t i = 0; i < k->nluns; i++)
         check_driver(k, k->luns[i].config, release);
 }

@@ -8,6 +8,7 @@
 #include "ctl/base/commands.h"
 #include "ctl/system/cables.h"
 #include "ctl/system/corosync.h"
+#include "ctl/system/driver.h"
 #include "ctl/system/san.h"
 #include "health/judge/fields.h"
 
@@ -103,6 +104,8 @@ make_plan(struct plan *p, const struct ctl *c)
         note_certificate(p, config);
         note_corosync(p, config);
         note_san(p, config);
+        if (driver_is_slower(p->root, config))
+            text_add(p->notes, DRIVER_SLOWER " " DRIVER_ADVICE);
     }
     if ((unread_for_notes = text_take_failure()))
         text_add(p->notes, "Not everything was checked: %s.", unread_for_notes);

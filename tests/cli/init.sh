@@ -153,6 +153,10 @@ put /etc/corosync/corosync.conf 'ring0_addr: 192.0.2.1'
 check "and so does check" grep -q '^192.0.2.1 is also on Corosync' <(findings Corosync)
 put /etc/corosync/corosync.conf 'ring0_addr: 198.51.100.2\nring1_addr: 192.0.2.2'
 is "its second link is no risk" "$(planned '.notes | map(select(test("Corosync")))')" "[]"
+put /proc/sys/kernel/osrelease 6.12.57+deb13-amd64
+put /lib/modules/6.12.57+deb13-amd64/kernel/drivers/block/ublk_drv.ko.xz module
+check "the plan tells of the faster driver, and its price" \
+    grep -q 'selects nbd.*driver = ublk, unless a LUN must grow' <(planned .notes /dev/mapper/vmstore)
 sysroot_new
 
 # The Ansible role writes the file itself, and has init judge it.

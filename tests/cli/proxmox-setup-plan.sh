@@ -34,7 +34,9 @@ done
 
 echo '{"level": "warning", "fault": true, "name": "other-lun-queues", "about": "lvm", "text": "Queues.", "advice": ""}' \
     >"$CLUSTER/n2/findings"
+echo '{"level": "note", "about": "driver", "text": "Slower.", "advice": "Set it."}' >"$CLUSTER/n1/findings"
 at n1 "${SETUP[@]}" --dry-run >/run/plan
+check "the plan tells of a faster driver" grep '^Note on n1: driver: Slower. Set it' /run/plan
 check "a second storage gets a warning, and stops nothing" grep '^Warning on n2: lvm: Queues' /run/plan
 check "the spare has its node and WWID" grep 'scratch on n1, WWID 3600b' /run/plan
 is "each node's check shows progress" "$(grep -c '^Checked n' /run/plan)" 2

@@ -246,7 +246,7 @@ sub describe {
     return map { 'on ' . join(', ', $nodes{$_}->@*) . ": $_" } sort keys %nodes;
 }
 
-# Adds "accepted" by node, "warnings", and the LUNs that are "unproven".
+# Adds "accepted" by node, "warnings", "notes", and the LUNs that are "unproven".
 sub rehearse {
     my ($plan, @accepted) = @_;
     my %is_accepted = map { $_ => 1 } @accepted;
@@ -266,6 +266,7 @@ sub rehearse {
 
             $found{$name} = 1;
             push $plan->{accepted}{$node}->@*, $name if $is_accepted{$name};
+            push $plan->{notes}->@*, $finding if $finding->{about} eq 'driver';
             next if $finding->{level} eq 'note';
             push @{ is_fault($finding) && !$is_accepted{$name} ? \@faults : $plan->{warnings} }, $finding;
         }
@@ -310,7 +311,7 @@ sub make {
     my $storage = find_storage($name);
     my $plan = {
         storage => $name, group => $storage->{vgname}, nodes => [sort keys $storage->{nodes}->%*],
-        options => $options, warnings => [], spares => [], unproven => {},
+        options => $options, warnings => [], notes => [], spares => [], unproven => {},
     };
 
     local $Detour::Nodes::LIMIT_S = $LOOK_S;

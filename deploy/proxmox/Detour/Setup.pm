@@ -136,6 +136,7 @@ sub show {
     printf "  spare LUN: %s on %s, WWID %s\n", $_, PVE::INotify::nodename(), $plan->{wwids}{$_}
         for grep { $plan->{wwids}{$_} } $plan->{spares}->@*;
     print "Warning $_\n" for Detour::Plan::describe($plan->{warnings}->@*);
+    print "Note $_\n" for Detour::Plan::describe($plan->{notes}->@*);
 }
 
 # setup OPTIONS STORAGE
