@@ -202,6 +202,19 @@ def multipath_goals(goals: Goals, bench: Bench) -> None:
                       True, note=f"from {min(ratios):.2f} to {max(ratios):.2f}")
 
 
+def added(bench: Bench, job: str, driver: str) -> float:
+    """Thousands of instructions more than on plain multipath."""
+    return float(bench.median(job, driver, "elapsed") -
+                 bench.median(job, "device", "elapsed")) / 1000
+
+
+def commit_goals(goals: Goals, bench: Bench) -> None:
+    for driver in ("ublk", "nbd"):
+        for job, limit in (("read", 45), ("commit", 60)):
+            goals.add(f"{driver}, a single {job}: thousands of instructions added",
+                      added(bench, job, driver), limit, False)
+
+
 def cores_goals(goals: Goals, bench: Bench) -> None:
     def add(what: str, limit: float, job: str, ours: str, other: str) -> None:
         """ours and other are a server and a field."""
@@ -338,6 +351,24 @@ def guest_text(name: str, bench: Bench) -> list[str]:
     return lines
 
 
+def commit_text(bench: Bench) -> list[str]:
+    lines = ["", "### commit", "",
+             "Thousands of instructions added to a single request, or for each large one;",
+             "pgbench's commits per second.", "",
+             "| job | plain multipath | ublk | nbd |", "|---" * 4 + "|"]
+    for job in bench.jobs:
+        if job.startswith("pgbench"):
+            cells = [f"{bench.median(job, s, 'tps'):,.0f} "
+                     f"({median(bench.ratios(job, s, 'device', 'tps')):.2f})"
+                     for s in bench.servers]
+        elif job.startswith("large"):
+            cells = [f"{bench.median(job, s, 'elapsed') / 1000:.0f}" for s in bench.servers]
+        else:
+            cells = [f"{added(bench, job, s):.0f}" for s in bench.servers]
+        lines.append(f"| {job} | " + " | ".join(cells) + " |")
+    return lines
+
+
 def cores_text(bench: Bench, rows: list[dict]) -> list[str]:
     fields = ("elapsed", "loops", "busiest")
     lines = ["", "### cores", "", "Instructions for each request.", "",
@@ -392,6 +423,8 @@ def page_text(result, benches, tables, goals, switches):
     for name in ("drivers", "multipath", "latency"):
         if guest := Bench(result["rows"], name):
             lines += guest_text(name, guest)
+    if commit := Bench(result["rows"], "commit"):
+        lines += commit_text(commit)
     if cores := Bench(result["rows"], "cores"):
         lines += cores_text(cores, result["rows"])
     if switches:
@@ -453,6 +486,8 @@ def judge(rows):
         for depth, limit in ((1, 0.95), (32, 0.9)):
             goals.add(f"ublk at 1 ms and depth {depth}: of the multipath device", median(
                 guest.ratios(f"4k-read-qd{depth}", "ublk", "device", "iops")), limit, True)
+    if commit := Bench(rows, "commit"):
+        commit_goals(goals, commit)
     if cores := Bench(rows, "cores"):
         cores_goals(goals, cores)
     if "redirected" in tables:

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # For make bench: what each thread spends on a request to one busy LUN, a dm-multipath device
-# whose disk takes 0.2 ms and has no write cache.  The plugins serve one ublk device in turn.
+# whose SCSI disks take 0.2 ms and have no cache.  The plugins serve one ublk device in turn.
 # shellcheck shell=bash disable=SC2034 # what the lab's functions read
 
 # shellcheck source=tests/lab/inside/guest.sh
@@ -8,7 +8,9 @@
 lab_enter "$@"
 # shellcheck source=tests/lab/inside/disk.sh
 . "$(dirname "$0")/disk.sh"
-MAP=/dev/mapper/flash LAB_DRIVER=ublk LAB_UBLK_THREADS=4
+# shellcheck source=tests/lab/inside/scsi.sh
+. "$(dirname "$0")/scsi.sh"
+LAB_DRIVER=ublk LAB_UBLK_THREADS=4
 LOCAL_JOBS=(read write large single one-vm sync unsynced)
 # The arguments of tests/bench/busy-vms.c
 declare -A JOB=([read]="4 32 4 read 4000" [write]="4 32 4 write 4000" [large]="4 16 128 read 1000"
@@ -63,11 +65,8 @@ measure_redirected() {
         lab_failed "a does not return"
 }
 
-{ insmod /modules/null_blk.ko gb=64 irqmode=2 completion_nsec=200000 hw_queue_depth=256 &&
-    echo none >/sys/block/nullb0/queue/scheduler &&
-    dmsetup create flash --uuid mpath-360014055a5a000200000000000000001 \
-        --table "0 $((64 << 21)) multipath 0 0 1 1 service-time 0 1 0 /dev/nullb0"; } ||
-    lab_failed "no multipath device"
+scsi_up 64 fake_rw=1
+scsi_latency constant 200
 own_disk $MAP
 device_up
 # udev would read the partition table after each job that writes.

@@ -30,7 +30,7 @@ IMAGE_MODULES=(virtio_pci virtio_console crc32c_intel sd_mod sg dm_multipath
     disk:virtio_blk disk:bfq bench:brd nvme:nvme_tcp nvme:nvmet_tcp
     array:nbd array:target_core_iblock array:iscsi_target_mod array:iscsi_tcp)
 # Those that not every kernel has (LAB_KERNEL).
-IMAGE_MODULES_IF_THERE=(ublk:ublk_drv ublk:ext4 latency:null_blk)
+IMAGE_MODULES_IF_THERE=(ublk:ublk_drv ublk:ext4 latency:null_blk scsi:scsi_debug)
 
 # What is taken from the packages: FILE[:PATH in the guest].
 IMAGE_TOOLS=(sbin/multipathd sbin/multipath bin/udevadm lib/udev/scsi_id
