@@ -284,7 +284,7 @@ run_storm(struct trial *t, struct storm *s)
     for (unsigned round = 0; round < TRIAL_ROUNDS; round++) {
         if (!err && t->parked[round].nexus) {
             /* A busy array answers late, which must not count as silence. */
-            if (t->dropped == 0)
+            if (s->silent == 0)
                 wait_until(t, s->rounds[round].writes, clock_ms() + DROPPED_MS);
             count_answers(t, s, s->rounds[round].writes);
         }
