@@ -302,7 +302,7 @@ struct lun_path_reads {
     uint64_t pending_ms;
     bool refused;         /* such a path has failed its read */
     struct lun_life life; /* only with send; also of NVMe */
-    /* NVMe, only with send: since then, each path has been seen empty, or has
+    /* NVMe, only with send: since then, each path that holds commands has
      * completed a read or write of any process. */
     uint64_t moving_ms;
 };

@@ -207,12 +207,15 @@ bool __wrap_lun_get_keys(struct lun *l, struct lun_keys *k);
 
 bool __wrap_lun_get_map(struct lun *l, struct lun_map *map);
 
+static atomic_bool is_nvme;
+static _Atomic uint64_t moving_ms;
+
 bool
 __wrap_lun_get_map(struct lun *l, struct lun_map *map)
 {
     (void)l;
     (void)map;
-    return true;
+    return !is_nvme;
 }
 
 static atomic_uint key_changes;
@@ -237,7 +240,7 @@ __wrap_lun_read_paths(struct lun *l, bool send, uint64_t probe_ms)
     (void)probe_ms;
     (void)l;
     (void)send;
-    return (struct lun_path_reads){0};
+    return (struct lun_path_reads){.moving_ms = moving_ms};
 }
 
 void
@@ -856,6 +859,30 @@ test_monitor_one_silent_path_is_not_the_lun(void **state)
     eventually(verdict_now() == VERDICT_GOOD);
 }
 
+static uint64_t
+ask_for(enum evidence kind)
+{
+    struct monitor_status st;
+
+    monitor_gather_evidence(own.m);
+    monitor_get(own.m, &st);
+    return st.evidence_ms[kind];
+}
+
+/* Another process's requests take each turn of the silent path. */
+static void
+test_monitor_nvme_probes_prove_nothing_while_a_path_holds_commands(void **state)
+{
+    (void)state;
+    is_nvme = true;
+    start(20, 3600000, 3600000);
+    eventually(ask_for(EVIDENCE_PROBED) && counted(&dev.answered) >= 10);
+    assert_int_equal(ask_for(EVIDENCE_WHOLE), 0);
+    moving_ms = CLOCK_NEVER;
+    eventually(ask_for(EVIDENCE_WHOLE) != 0);
+    is_nvme = false;
+}
+
 static void
 test_monitor_tells_what_changed_on_the_lun(void **state)
 {
@@ -1078,6 +1105,8 @@ main(void)
         TEST(test_monitor_calm_lun_wakes_only_for_probes),
         TEST(test_monitor_request_just_before_its_sleep_keeps_it_awake),
         TEST(test_monitor_one_silent_path_is_not_the_lun),
+        TEST(
+            test_monitor_nvme_probes_prove_nothing_while_a_path_holds_commands),
         TEST(test_monitor_tells_what_changed_on_the_lun),
         TEST(test_monitor_checks_only_a_registration_that_can_be_seen),
         TEST(test_monitor_checks_at_once_when_paths_come_back),
