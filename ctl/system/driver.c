@@ -7,13 +7,14 @@
 #include "ctl/system/text.h"
 
 static bool
-has_ublk_module(const char *root, const char *release)
+has_ublk(const char *root, const char *release)
 {
+    TEXT *no_io_uring = text_line("%s/proc/sys/kernel/io_uring_disabled", root);
     TEXT *pattern = text_format(
         "/lib/modules/%s/kernel/drivers/block/ublk_drv.ko*", release);
     json_auto_t *files = text_glob(root, pattern);
 
-    return json_array_size(files) > 0;
+    return json_array_size(files) > 0 && *no_io_uring != '2';
 }
 
 /* An existing device keeps its driver. */
@@ -31,8 +32,7 @@ driver_is_slower(const char *root, const struct config *c)
 {
     TEXT *release = text_line("%s/proc/sys/kernel/osrelease", root);
 
-    if (!kernel_ublk_lacks_only_growth(release) ||
-        !has_ublk_module(root, release))
+    if (!kernel_ublk_lacks_only_growth(release) || !has_ublk(root, release))
         return false;
     for (size_t i = 0; i < c->nluns; i++)
         if (config_lun_has(&c->luns[i], c->self) &&

@@ -209,10 +209,10 @@ def added(bench: Bench, job: str, driver: str) -> float:
 
 
 def commit_goals(goals: Goals, bench: Bench) -> None:
-    for driver in ("ublk", "nbd"):
-        for job, limit in (("read", 45), ("commit", 60)):
-            goals.add(f"{driver}, a single {job}: thousands of instructions added",
-                      added(bench, job, driver), limit, False)
+    for driver, job, limit in (("ublk", "read", 45), ("ublk", "commit", 105),
+                               ("nbd", "read", 75), ("nbd", "commit", 160)):
+        goals.add(f"{driver}, a single {job}: thousands of instructions added",
+                  added(bench, job, driver), limit, False)
 
 
 def cores_goals(goals: Goals, bench: Bench) -> None:

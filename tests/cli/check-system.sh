@@ -275,7 +275,10 @@ on_kernel 6.12.57+deb13-amd64 'driver = auto' "" # it has no module
 for release in 6.1.0-40-amd64 6.12.57+deb13-amd64 6.16.3; do
     put "/lib/modules/$release/kernel/drivers/block/ublk_drv.ko.xz" module
 done
-on_kernel 6.12.57+deb13-amd64 'driver = auto' '^note: .*four to five times'
+put /proc/sys/kernel/io_uring_disabled 2
+on_kernel 6.12.57+deb13-amd64 $'driver = auto\n# no io_uring' ""
+put /proc/sys/kernel/io_uring_disabled 0
+on_kernel 6.12.57+deb13-amd64 'driver = auto' '^note: .*three to five times'
 on_kernel 6.12.57+deb13-amd64 'driver = nbd' ""
 on_kernel 6.1.0-40-amd64 'driver = auto' ""
 on_kernel 6.16.3 'driver = auto' ""

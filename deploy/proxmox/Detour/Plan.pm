@@ -266,7 +266,7 @@ sub rehearse {
 
             $found{$name} = 1;
             push $plan->{accepted}{$node}->@*, $name if $is_accepted{$name};
-            push $plan->{notes}->@*, $finding if $finding->{about} eq 'driver';
+            push $plan->{notes}->@*, $finding if $finding->{level} eq 'note' && $finding->{about} eq 'driver';
             next if $finding->{level} eq 'note';
             push @{ is_fault($finding) && !$is_accepted{$name} ? \@faults : $plan->{warnings} }, $finding;
         }
