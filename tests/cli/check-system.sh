@@ -271,17 +271,17 @@ on_kernel 7.3.11 $'driver = ublk\nublk_threads = 4' ""
 on_kernel 99.0.0 'driver = auto' '^note: Linux 99.0.0 is newer'
 
 topic='selects nbd on this kernel'
-on_kernel 6.12.57+deb13-amd64 'driver = auto' "" # it has no module
-for release in 6.1.0-40-amd64 6.12.57+deb13-amd64 6.16.3; do
-    put "/lib/modules/$release/kernel/drivers/block/ublk_drv.ko.xz" module
-done
+with_ublk() {
+    put "/lib/modules/$1/kernel/drivers/block/ublk_drv.ko.xz" module
+    on_kernel "$@"
+}
+with_ublk 6.12.57+deb13-amd64 'driver = auto' '^note: .*three to five times'
+with_ublk 6.12.57+deb13-amd64 'driver = nbd' ""
+with_ublk 6.1.0-40-amd64 'driver = auto' ""
+with_ublk 6.16.3 'driver = auto' ""
+on_kernel 6.12.0-without-ublk 'driver = auto' ""
 put /proc/sys/kernel/io_uring_disabled 2
-on_kernel 6.12.57+deb13-amd64 $'driver = auto\n# no io_uring' ""
-put /proc/sys/kernel/io_uring_disabled 0
-on_kernel 6.12.57+deb13-amd64 'driver = auto' '^note: .*three to five times'
-on_kernel 6.12.57+deb13-amd64 'driver = nbd' ""
-on_kernel 6.1.0-40-amd64 'driver = auto' ""
-on_kernel 6.16.3 'driver = auto' ""
+with_ublk 6.12.0-without-io_uring 'driver = auto' ""
 
 topic='is on the SAN'
 # boots_from DIRECTORY MOUNTS - sdc is in that directory of /sys/devices.
