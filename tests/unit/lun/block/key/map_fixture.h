@@ -73,6 +73,9 @@ __wrap_open(const char *path, int flags, ...)
     return -1;
 }
 
+/* A smaller zero is written as data while the last one's worker is still leaving. */
+#define ZERO_BYTES (256 << 10)
+
 static atomic_int writes_fail; /* with this errno */
 static atomic_uint writes_take_ms;
 
@@ -169,7 +172,8 @@ fail_a_write(struct lun *l, int error)
     struct lun_io *io = lun_io_get(q, 0);
     bool ends = error == EBADE && writes_take_ms == 0;
 
-    lun_io_set(io, &(struct lun_command){.op = LUN_ZERO, .count = 4096}, 1);
+    lun_io_set(io, &(struct lun_command){.op = LUN_ZERO, .count = ZERO_BYTES},
+               1);
     writes_fail = error;
     assert_true(lun_run(q, io, soon()));
     writes_fail = 0;

@@ -33,7 +33,7 @@ start_write(struct lun *l, unsigned takes_ms)
 {
     struct lun_io *io = lun_io_get(lun_queue_create(l), 0);
 
-    lun_io_set(io, &(struct lun_command){.op = LUN_ZERO, .count = 4096},
+    lun_io_set(io, &(struct lun_command){.op = LUN_ZERO, .count = ZERO_BYTES},
                status_of(l).registration_no);
     writes_take_ms = takes_ms;
     lun_submit(io->queue, io);
