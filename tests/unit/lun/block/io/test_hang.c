@@ -376,6 +376,8 @@ test_writes_over_the_cap_are_never_sent(void **state)
     unsigned sent;
 
     (void)state;
+    /* Until the process lock is taken, writes go to workers and not to the cap. */
+    assert_int_equal(lun_register(l, soon()), 0);
     tell("hold\n");
     submit_many(q, LUN_WRITE, t);
     assert_int_equal(lun_reap(q, &io, 1, clock_ms() + 50), 0);
@@ -386,10 +388,10 @@ test_writes_over_the_cap_are_never_sent(void **state)
     lun_queue_destroy(q);
     sent = status_of(l).orphans;
     assert_in_range(sent, 1, CAP);
-    assert_int_equal(lun_tally_count(t), sent);
+    /* A worker that has taken a write can still drop it. */
+    eventually(lun_tally_count(t) == status_of(l).orphans);
     tell("go\n");
     assert_true(lun_tally_wait(t, soon()));
-    /* A worker that has taken a write can still drop it. */
     assert_in_range(count_written(), 1, sent);
     assert_int_equal(carry_out(other, LUN_READ, 0, 4096, 0), 0);
     lun_queue_destroy(other);
