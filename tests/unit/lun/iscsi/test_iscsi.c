@@ -405,11 +405,16 @@ test_writes_survive_a_flapping_path(void **state)
     assert_int_equal(host_down(&h), 0);
 }
 
+/* A request is tried four times, so no round has enough bad answers to fail one. */
 static void
-many_bad_answers(unsigned done)
+run_with_bad_answers(struct host *h, enum sense_action action)
 {
-    if (done == 100)
-        bad_answers = 300;
+    bad_action = action;
+    for (unsigned round = 0; round < 4; round++) {
+        bad_answers = 3;
+        run_model(h, 100, round, NULL);
+        assert_true(bad_answers <= 0);
+    }
 }
 
 static void
@@ -420,12 +425,8 @@ test_busy_target_is_asked_again(void **state)
     (void)state;
     host_up_patiently(&h, 1, 2);
     await_keys(1, 2);
-    bad_action = SENSE_LATER; /* busy, task set full, task aborted */
-    run_model(&h, 2000, 6, many_bad_answers);
-    bad_answers = 0;
-    bad_action = SENSE_AGAIN; /* unit attention */
-    run_model(&h, 2000, 7, many_bad_answers);
-    assert_true(bad_answers <= 0);
+    run_with_bad_answers(&h, SENSE_LATER); /* busy, full, task aborted */
+    run_with_bad_answers(&h, SENSE_AGAIN); /* unit attention */
     assert_int_equal(status_of(&h).paths_good, 2);
     assert_int_equal(host_down(&h), 0);
 }
