@@ -10,9 +10,8 @@ static bool
 has_ublk(const char *root, const char *release)
 {
     TEXT *no_io_uring = text_line("%s/proc/sys/kernel/io_uring_disabled", root);
-    TEXT *pattern = text_format(
-        "/lib/modules/%s/kernel/drivers/block/ublk_drv.ko*", release);
-    json_auto_t *files = text_glob(root, pattern);
+    json_auto_t *files = text_glob(
+        root, "/lib/modules/%s/kernel/drivers/block/ublk_drv.ko*", release);
 
     return json_array_size(files) > 0 && *no_io_uring != '2';
 }
