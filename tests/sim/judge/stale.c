@@ -50,7 +50,8 @@ judge_returned(struct host *h, const struct command *c, int error)
             t->resent |= t->returned && t->path->host == h;
             t->never_left |=
                 t->resent && plugin_of(t)->chose_a_peer < t->command.began;
-            t->abandoned |= !t->returned && t->path->host != h;
+            t->abandoned |= !t->returned && t->path->host != h &&
+                            t->command.began <= c->began;
         }
 }
 
