@@ -25,7 +25,7 @@ liar() {
     lab_start liar - "${LAB_WRAP[@]}" nbdkit -f -U "$sock" "${filter[@]}" \
         "$BUILD/tests/tools/liar.so" file="$LAB_DIR/disk" size=16M \
         lie="$1" every="${2-50}" "${@:3}"
-    eventually test -S "$sock" || lab_failed "the liar does not start"
+    eventually listens "${LAB_PID[liar]}" "$sock" || lab_failed "the liar does not start"
 }
 
 run() {

@@ -53,7 +53,7 @@ LAB_DIR=$dir sanitizer_wrap
     "$BUILD/nbdkit-detour-plugin.so" \
     config="$conf" lun=disk 2>"$dir/log" &
 nbdkit=$!
-eventually test -S "$dir/vm.nbd"
+eventually listens $nbdkit "$dir/vm.nbd"
 mkfifo "$dir/orders"
 exec {orders}<>"$dir/orders"
 "$BUILD/tests/tools/vmio" "nbd+unix:///?socket=$dir/vm.nbd" <"$dir/orders" \

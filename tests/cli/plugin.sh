@@ -65,7 +65,7 @@ printf 'label: gpt\nstart=2048,size=2048\n' | sfdisk -q "$(lun_device 1)"
 lab_start part a "${LAB_WRAP[@]}" nbdkit -f -U "$(socket a part)" $filters \
     "$BUILD/nbdkit-detour-plugin.so" lun="$LAB_LUN" client=part \
     config="$LAB_DIR/a/detour.conf" partition=1 minblock=512
-eventually test -S "$(socket a part)"
+eventually listens "${LAB_PID[part]}" "$(socket a part)"
 check "a partition's block status is told" nbdinfo --map "$(uri a part)"
 check "and it is served still" nbdinfo --size "$(uri a part)"
 

@@ -93,6 +93,12 @@ eventually() {
     within "$PATIENCE_MS" "$@"
 }
 
+# listens PID PATH - a condition.  A socket's file exists before it accepts clients.
+listens() {
+    awk -v path="$2" '$4 == "00010000" && $8 == path { found = 1 } END { exit !found }' \
+        "/proc/$1/net/unix"
+}
+
 # skip_all REASON - end the script: it cannot run here.  That hides no earlier failure.
 skip_all() {
     if [[ -e $TAP_LOST ]] || ((TAP_FAILED > 0)); then

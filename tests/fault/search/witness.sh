@@ -21,7 +21,7 @@ serve() {
     lab_kill server KILL
     rm -f "$sock"
     LAB_MODE=loopback lab_start server - nbdkit -f -U "$sock" "$@"
-    eventually test -S "$sock" || lab_failed "nbdkit does not start"
+    eventually listens "${LAB_PID[server]}" "$sock" || lab_failed "nbdkit does not start"
 }
 
 # run OPTIONS... - half a second of load
