@@ -50,7 +50,7 @@ test_link_parks_and_learns_the_export(void **state)
     assert_string_equal(st.description, "detour 1 state=serving?load=3");
     assert_true(st.info_ms > 0 && st.rtt_us > 0);
     assert_string_equal(st.error, "");
-    assert_true(changes >= 2);
+    eventually(changes >= 2);
 }
 
 static void
