@@ -33,7 +33,7 @@ rescan() {
 }
 
 sees() { [[ $(field "$1" '(.luns[0] // .).lun_status.view.cache') == "$2" ]]; }
-flush() { in_host a dd if=/dev/null "of=$device" conv=fsync,nocreat,notrunc status=none; }
+flush() { in_host a sync --data "$device"; }
 is_durable() { [[ $(array durable $((block * 8))) == 41* ]]; }
 mark() { in_host a sh -c "echo $1 >$flag"; }
 
@@ -56,14 +56,18 @@ write_to_unknown_cache() {
     ! is_durable || lab_failed "the write is not in the cache"
 }
 
-# control EVENT
-control() {
-    local before
-    before=$(in_host a cat "$flag")
-    mark "write through"
+# is_dropped EVENT
+is_dropped() {
     check "$1: the control's flush succeeds" flush
     check "$1: but the write is not durable" not is_durable
-    mark "$before"
+}
+
+# control EVENT
+control() {
+    is "$1: detour has not marked the device" "$(in_host a cat "$flag")" "write back"
+    mark "write through"
+    is_dropped "$1"
+    mark "write back"
 }
 
 # survives EVENT
@@ -97,10 +101,14 @@ survives "the host is redirected"
 ctl a return "$LAB_LUN" >/dev/null
 
 write_to_unknown_cache
+# A change of the mark waits for the device's requests, and so for a plugin.
+in_host a udevadm settle
+mark "write through"
 kill_plugin a
 rescan a
-control "the plugin crashes"
+is_dropped "the plugin crashes"
 start_plugin a
+mark "write back"
 survives "the plugin crashes"
 
 write_to_unknown_cache
