@@ -282,9 +282,16 @@ attempt_advance(struct attempt *a, unsigned limit_ms)
 }
 
 bool
-attempt_is_settled(const struct attempt *a)
+attempt_is_settled(struct attempt *a)
 {
-    return flushes_is_settled(flushes_of(a), &a->flush);
+    bool settled = flushes_is_settled(flushes_of(a), &a->flush);
+
+    if (!settled && !a->withheld)
+        gate_withhold(router_gate(a->router), &a->rq);
+    if (settled && a->withheld)
+        gate_release(router_gate(a->router), &a->rq);
+    a->withheld = !settled;
+    return settled;
 }
 
 static void

@@ -17,7 +17,8 @@ struct attempt {
     struct gate_request rq;
     struct lun_io *io; /* valid with ATTEMPT_LUN */
     /* its own */
-    bool entered; /* the last time that it asked the gate */
+    bool entered;  /* the last time that it asked the gate */
+    bool withheld; /* by gate_withhold */
     struct flush flush;
     uint64_t begun_us;
 };
@@ -60,8 +61,8 @@ bool attempt_is_queued(const struct attempt *a);
 bool attempt_recall(struct attempt *a, unsigned age_ms);
 
 /* attempt_is_settled - after ATTEMPT_DOUBTS: is it known whether the flushes
- * beside this one have failed? */
-bool attempt_is_settled(const struct attempt *a);
+ * beside this one have failed?  Until then, the wait counts as a stall. */
+bool attempt_is_settled(struct attempt *a);
 
 /* attempt_end - after ATTEMPT_DOUBTS or ATTEMPT_DONE.
  *

@@ -27,6 +27,7 @@ gate_init(struct gate *g)
 
     memset(g, 0, sizeof *g);
     TAILQ_INIT(&g->requests);
+    TAILQ_INIT(&g->withheld);
     TAILQ_INIT(&g->writes);
     TAILQ_INIT(&g->waiters);
     pthread_mutexattr_init(&spins);
@@ -410,6 +411,23 @@ gate_finish(struct gate *g, struct gate_request *rq)
     }
 }
 
+void
+gate_withhold(struct gate *g, struct gate_request *rq)
+{
+    SCOPED_LOCK(&g->lock);
+    TAILQ_INSERT_TAIL(&g->withheld, rq, entry);
+}
+
+void
+gate_release(struct gate *g, struct gate_request *rq)
+{
+    uint64_t waited_ms = age_ms(rq, rq->progress_ms, clock_real_ms());
+
+    SCOPED_LOCK(&g->lock);
+    TAILQ_REMOVE(&g->withheld, rq, entry);
+    g->recent_wait_ms = MAX(g->recent_wait_ms, waited_ms);
+}
+
 static void
 open_to(struct gate *g, const struct gate_route *to)
 {
@@ -678,5 +696,8 @@ gate_get_stats(struct gate *g, struct gate_stats *st)
                 MAX(st->stalled_ms, age_ms(rq, rq->progress_ms, now));
         st->oldest_ms = MAX(st->oldest_ms, age_ms(rq, rq->begun_ms, now));
     }
+    TAILQ_FOREACH(rq, &g->withheld, entry)
+        st->no_progress_ms =
+            MAX(st->no_progress_ms, age_ms(rq, rq->progress_ms, now));
     st->longest_wait_ms = MAX(g->longest_wait_ms, st->oldest_held_ms);
 }

@@ -79,7 +79,7 @@ struct gate_request {
     /* set before gate_leave: a peer has answered it, with an error */
     bool failed_at_peer;
     /* the gate's own, guarded by its lock */
-    TAILQ_ENTRY(gate_request) entry;  /* in requests */
+    TAILQ_ENTRY(gate_request) entry;  /* in requests or withheld */
     TAILQ_ENTRY(gate_request) write;  /* in writes */
     TAILQ_ENTRY(gate_request) waiter; /* in waiters, while it is held */
     bool listed, held, inside;
@@ -110,6 +110,7 @@ struct gate {
     uint64_t took_ms, took_until_ms; /* gate_latency_ms, and when it expires */
     uint64_t held_ms; /* when its route was last lost or stalled; 0: never */
     struct gate_requests requests; /* every one of a VM, oldest first */
+    struct gate_requests withheld; /* by gate_withhold */
     struct gate_requests writes;   /* those among them, likewise */
     struct gate_requests waiters;  /* those that are held */
     struct orphans orphans;
@@ -176,6 +177,11 @@ void gate_leave(struct gate *g, struct gate_request *rq, bool dirty);
  *
  * Leaves the route as gate_leave does, dirty false, if rq is still inside. */
 void gate_finish(struct gate *g, struct gate_request *rq);
+
+/* gate_withhold - after gate_finish: the VM does not get its answer yet.  rq holds
+ * up nothing, but its wait counts as a stall until gate_release. */
+void gate_withhold(struct gate *g, struct gate_request *rq);
+void gate_release(struct gate *g, struct gate_request *rq);
 
 /* gate_open_local, gate_open_peer - let requests in.  Nobody may be inside. */
 void gate_open_local(struct gate *g, uint64_t registration_no);
