@@ -158,6 +158,22 @@ test_a_long_trim_that_progresses_is_no_stall_even_when_held(void **state)
     assert_true(no_progress_ms(g) < 300000);
 }
 
+static void
+test_a_withheld_answer_is_a_stall(void **state)
+{
+    struct gate *g = *state;
+    struct gate_request rq = {.op = LUN_FLUSH};
+
+    open_local(g);
+    assert_int_equal(gate_try(g, &rq, 0), 0);
+    gate_finish(g, &rq);
+    gate_withhold(g, &rq);
+    moved_ms += 600000;
+    assert_true(no_progress_ms(g) >= 599000);
+    gate_release(g, &rq);
+    assert_int_equal(no_progress_ms(g), 0);
+}
+
 int
 main(void)
 {
@@ -170,6 +186,7 @@ main(void)
         TEST(test_a_large_trim_waits_its_turn_and_a_small_one_passes),
         TEST(test_waiting_for_a_turn_is_not_waiting_for_a_route),
         TEST(test_a_long_trim_that_progresses_is_no_stall_even_when_held),
+        TEST(test_a_withheld_answer_is_a_stall),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
