@@ -44,7 +44,7 @@ judge_piece(const struct stamp *s)
 static uint64_t
 last_progress(const struct vm_request *r)
 {
-    uint64_t last = MAX(r->began, r->vm->opened);
+    uint64_t last = r->vm->opened ? MAX(r->began, r->vm->opened) : now;
 
     EACH_VM(v) {
         if (lun_op_is_bulk(r->request.op) && v->plugin == r->vm->plugin)
