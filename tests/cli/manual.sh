@@ -21,6 +21,24 @@ faults() {
     python3 tests/lib/manual.py "$BUILD" "$@" 2>&1
 }
 
+# Prints each shipped unit that has no entry in detour(7), and each entry whose
+# capabilities are not those of its unit.
+unlisted_units() {
+    local file unit entry
+    for file in deploy/systemd/*.{service.in,timer} debian/*.service; do
+        unit=$(basename "$file" .in)
+        unit=${unit#detour-proxmox.}
+        entry=$(sed -n "/^=item .*F<${unit/@/@[A-Z]*}>/,/^=/p" docs/detour.7.pod)
+        if [[ -z $entry ]]; then
+            echo "$unit"
+        elif [[ $unit == *.service ]]; then
+            cmp -s <(grep -o 'CAP_[A-Z_]*' <<<"$entry" | sort -u) \
+                <(grep ^CapabilityBoundingSet= "$file" | grep -o 'CAP_[A-Z_]*' | sort -u) ||
+                echo "$unit: capabilities"
+        fi
+    done
+}
+
 # ---- each check finds what it is for ------------------------------------------
 
 cat >"$dir/bad.md" <<'END'
@@ -61,6 +79,7 @@ is "the README links to every page" \
 is "detour(7) names every manual page" \
     "$(basename -s .pod "${pods[@]}" | sed -E 's/\.(.)$/(\1)/' | grep -vxF 'detour(7)' |
         while read -r name; do grep -qF "L<$name>" docs/detour.7.pod || echo "$name"; done)" ""
+is "detour(7) lists every systemd unit, with its capabilities" "$(unlisted_units)" ""
 is "the runbook has one entry for each alert" \
     "$(sed -n 's/^### \(Detour\)/\1/p' docs/monitoring.md | sort)" \
     "$(sed -n 's/^ *- alert: //p' deploy/prometheus/detour.rules.yml | sort)"
