@@ -89,7 +89,8 @@ static const struct transport {
     {"fc_remote_ports", "fast_io_fail_tmo",
      "Set fast_io_fail_tmo in multipath.conf.", 0},
     {"nvme", "fast_io_fail_tmo",
-     "Use nvme connect --fast_io_fail_tmo, or write the value to that file.",
+     "Write 5 to that file. To keep the value after a reboot, add the udev "
+     "rule from \"NVMe over fabrics\" in docs/san.md.",
      0},
 };
 

@@ -72,6 +72,10 @@ fibre_channel off
 expect "Fibre Channel waits for ever" '^warning: .*rport-7:0-2/fast_io_fail_tmo is off'
 fabrics off
 expect "so does NVMe" '^warning: .*nvme2/fast_io_fail_tmo is off'
+fabrics off
+check "its remedy is a udev rule, because nvme-cli 2.0 to 2.8 has no option" \
+    grep -q 'udev rule.*docs/san.md' <("$BUILD/detourctl" --config "$DIR/conf" --sysroot "$ROOT" --json check)
+new
 
 topic='iSCSI sessions'
 ip link add card1 type veth peer name card2
