@@ -95,14 +95,17 @@ is_returning(struct router *r, const struct monitor_status *m)
 
 /* The result of prove is read once for each fault, so a new one needs no reload. */
 static bool
-is_fence_costly(struct router *r, const struct monitor_status *m, bool hung)
+is_fence_costly(struct router *r, const struct monitor_status *m,
+                const struct route_view *view)
 {
+    const struct scene s = {&r->route_opt, view, NULL, clock_ms()};
     bool fences = r->suspects.fences && !m->lun.own_initiator;
 
-    if (r->route.fault.kind != FAULT_LATE && !hung) {
+    if (r->route.fault.kind != FAULT_LATE && !view->hung) {
         r->cost_known = r->fence_cheap = false;
     } else if (fences && !r->cost_known &&
-               (r->session || verdict_usable(&m->verdict))) {
+               (r->session || verdict_usable(&m->verdict) ||
+                route_others_are_late(&r->route, &s))) {
         r->fence_cheap =
             quirk_cheap_abort(&m->lun.array, m->lun.id, r->opt.cfg->statedir);
         r->fence_stalls_all = quirk_fence_stalls_all(&m->lun.array, m->lun.id,
@@ -175,12 +178,10 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
         .local_lag_ms = verdict_lag_ms(&m->verdict, clock_ms()),
         .local_probe_ms = m->verdict.pending_ms,
         .local_blocked = is_blocked(r, m),
-        .local_responds = verdict_usable(&m->verdict) &&
-                          !m->lun.own_initiator &&
-                          (m->one_path ||
-                           evidence_is_lossy(m->evidence_ms, clock_ms()) ||
-                           m->verdict.latency_ms <
-                               r->opt.lun->timers.probe_timeout),
+        .local_responds =
+            verdict_usable(&m->verdict) && !m->lun.own_initiator &&
+            (m->one_path || evidence_is_lossy(m->evidence_ms, clock_ms()) ||
+             m->verdict.latency_ms < r->opt.lun->timers.probe_timeout),
         .local_returning = is_returning(r, m),
         .local_reconnects = m->lun.reconnecting,
         .path_fence = m->lun.path_fence,
@@ -203,7 +204,7 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
     }
     r->latency_ms = m->verdict.latency_ms;
     r->reserve_ms = monitor_reserve_ms(m);
-    view->fence_costly = is_fence_costly(r, m, view->hung);
+    view->fence_costly = is_fence_costly(r, m, view);
     view->fence_stalls_all = r->fence_stalls_all;
     view->fence_blocks_lun = quirk_is_scst(m->lun.array.vendor);
     memcpy(view->local_evidence_ms, m->evidence_ms, sizeof m->evidence_ms);

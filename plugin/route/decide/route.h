@@ -294,6 +294,10 @@ uint64_t route_peers_to_test(const struct route *r, const struct scene *s);
  * fence would stall every host? */
 bool route_spares_others(const struct route *r, const struct scene *s);
 
+/* route_others_are_late - has a peer outside the route had a silent or failed path
+ * during the present fault? */
+bool route_others_are_late(const struct route *r, const struct scene *s);
+
 /* route_is_last_resort - the target fails all our probes, and the peers have
  * had time to show that they do better.  Requests may still succeed on local
  * paths, or get their errors there. */

@@ -6,6 +6,8 @@
 #include "plugin/route/decide/suspects.h"
 
 #define KEY_GAP_MS 4000 /* between two changes of the LUN's keys */
+/* Linux times out a dropped read after 30 s, and several fences take a while. */
+#define DROPPED_WAIT_MS 45000
 
 const struct wait_row wait_table[WAIT_REASONS] = {
     [WAIT_START] = {"start", WAIT_OPTIONAL, "the previous plugin's route",
@@ -361,6 +363,34 @@ route_spares_others(const struct route *r, const struct scene *s)
             (v->fence_blocks_lun && route_only_writes_hang(r, s)));
 }
 
+bool
+route_others_are_late(const struct route *r, const struct scene *s)
+{
+    for (int i = 0; i < (int)s->opt->npeers; i++) {
+        const struct route_peer *p = &s->view->peers[i];
+
+        if (i != r->served_by &&
+            (p->stalled ||
+             p->evidence_ms[EVIDENCE_IMPAIRED] >= r->fault.began_ms))
+            return true;
+    }
+    return false;
+}
+
+/* A fence that drops every host's commands can leave any route silent.  Each failover
+ * would then cause the next ones. */
+static bool
+may_be_dropped(const struct route *r, const struct scene *s)
+{
+    const struct route_view *v = s->view;
+
+    if (r->served_by == ROUTE_SELF && v->local_failing)
+        return false;
+    return v->fence_costly && v->fence_stalls_all &&
+           s->now_ms < r->fault.began_ms + DROPPED_WAIT_MS &&
+           route_others_are_late(r, s);
+}
+
 /* A costly fence is put off within the budget.  Where it would make every host wait
  * as long, Linux gets all the time that it needs. */
 static bool
@@ -408,6 +438,9 @@ route_wait_for(const struct route *r, const struct scene *s, int to)
         v->peers[to].evidence_ms[EVIDENCE_IMPAIRED] >= r->fault.began_ms;
     enum wait_reason retry =
         to == ROUTE_SELF ? route_wait_for_peer(r, s) : WAIT_MULTIPATH;
+    bool leaves_to_linux = shared ||
+                           (retry == WAIT_MULTIPATH && saves_fence(r, s)) ||
+                           (to == ROUTE_SELF && home_is_no_better(r, s));
     const bool applies[WAIT_REASONS] = {
         [WAIT_FENCE] = to == ROUTE_SELF ? awaits_fencer(r, s)
                                         : new_peer && abort_runs(r, s),
@@ -415,9 +448,7 @@ route_wait_for(const struct route *r, const struct scene *s, int to)
                            (r->phase == ROUTE_LOCAL || !v->local_usable),
         [WAIT_PEER_RETRY] = late && works && retry == WAIT_PEER_RETRY,
         [WAIT_MULTIPATH] =
-            late && works &&
-            (shared || (retry == WAIT_MULTIPATH && saves_fence(r, s)) ||
-             (to == ROUTE_SELF && home_is_no_better(r, s))),
+            late && ((works && leaves_to_linux) || may_be_dropped(r, s)),
         [WAIT_PATH_RETRY] = (avoidable && works && r->called_off) || shared ||
                             (late && works && local && v->path_fence &&
                              !route_has_waited_enough(r, s)),

@@ -39,6 +39,11 @@ status_says() { "$SIM" trace=2 "seed=${SIM_SEED:-1}" "${@:2}" | grep " ctl .*$1"
 check "status says so, and names the remedy" \
     status_says 'a fence would stall every host.*multipathd fail path' "${site[@]}" think_ms=1000 depth=1 \
     aborts=silent pr_order=exclusive abort_ms=15000 story=hang:1+55
+resets_drop=(think_ms=500 bulk=no initiator=fc aborts=silent preempt=refused)
+check "hosts whose commands a fence has dropped do not fail over in turn" \
+    holds 'failovers <= 5' "${resets_drop[@]}" hosts=8 seeds=6 story=cut:1-4+20
+check "hosts that stay silent together still fail over" \
+    holds 'failovers >= 1' "${resets_drop[@]}" story=stall:1,2+55
 check "idle NVMe namespaces do not make silent paths look full" \
     holds 'failovers == 1 && wait < 2.2' transport=nvme idle_luns=7 hosts=2 seeds=6 think_ms=20 depth=32 bulk=no \
     failback_s=1 story=stall:1+6
