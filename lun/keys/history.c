@@ -11,7 +11,7 @@ recently_missed(const struct fence_missing *x, const struct lun_keys *now)
     return recent ? x->n : 0;
 }
 
-/* A guess keeps resets rare, and docs/upgrade.md lists the gap: each new
+/* A guess keeps resets rare, and docs/internals/gaps.md lists the gap: each new
  * registration of a host is taken to replace one that it has lost.  One that was on
  * a dead path is not replaced, and its abort may still be waiting. */
 void
