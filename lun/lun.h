@@ -230,6 +230,7 @@ struct lun_status {
     unsigned orphan_reads;
     /* block: this host is about to log in again, or waits for its own login or reset */
     bool reconnecting;
+    bool can_reconnect; /* block: a new login can end a dropped command */
     uint32_t max_trim, max_zero; /* bytes that one request should have */
     /* Until then a large trim or zero of this host was in the device, and may
      * have delayed other commands.  For one in flight it is LUN_BULK_PATIENCE_MS

@@ -184,6 +184,7 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
              m->verdict.latency_ms < r->opt.lun->timers.probe_timeout),
         .local_returning = is_returning(r, m),
         .local_reconnects = m->lun.reconnecting,
+        .can_reconnect = m->lun.can_reconnect,
         .path_fence = m->lun.path_fence,
         .unsaved = r->save_error != 0,
         .local_dead_path = m->lun.paths_good < m->lun.paths_known ||

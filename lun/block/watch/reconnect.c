@@ -175,6 +175,8 @@ follow_disks(struct reconnect *r)
             strcpy(w->name, now.names[i]);
         }
         dropped_follow(&w->state, port, clock_ms());
+        if (port)
+            r->b->reconnect->possible = true;
     }
 }
 
@@ -256,6 +258,12 @@ bool
 reconnect_is_active(const struct block *b)
 {
     return b->reconnect->active;
+}
+
+bool
+reconnect_is_possible(const struct block *b)
+{
+    return b->reconnect->possible;
 }
 
 static void

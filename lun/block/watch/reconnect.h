@@ -25,9 +25,10 @@ struct reconnect;
 /* What other threads reach through watch.h. */
 struct reconnect_shared {
     _Atomic uint64_t key,
-        lost_key;       /* of the present and an ended registration */
-    atomic_bool fenced; /* by a peer's word */
-    atomic_bool active; /* reconnect_is_active */
+        lost_key;         /* of the present and an ended registration */
+    atomic_bool fenced;   /* by a peer's word */
+    atomic_bool active;   /* reconnect_is_active */
+    atomic_bool possible; /* reconnect_is_possible */
 };
 
 /* reconnect_create - NULL: no memory.  b->opt must be set.

@@ -36,4 +36,7 @@ void reconnect_note_fence(struct block *b);
 /* reconnect_is_active - will a connection probably be closed soon? */
 bool reconnect_is_active(const struct block *b);
 
+/* reconnect_is_possible - has a disk had a connection that this host may close? */
+bool reconnect_is_possible(const struct block *b);
+
 #endif

@@ -128,6 +128,7 @@ struct route_view {
     bool fence_costly;     /* a failover fences, and that is not proven cheap */
     bool fence_stalls_all; /* and it drops the commands of every host */
     bool fence_blocks_lun; /* no command runs while it waits for a held write */
+    bool can_reconnect;    /* lun_status.can_reconnect */
     bool path_fence;       /* lun_status.path_fence */
     bool unsaved;          /* the state directory is not writable */
     bool local_dead_path;  /* Linux has given up a path, or blocks it */

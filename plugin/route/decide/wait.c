@@ -23,6 +23,9 @@ const struct wait_row wait_table[WAIT_REASONS] = {
     [WAIT_MULTIPATH] = {"multipath", WAIT_PLAIN,
                         "Linux to retry on a working path",
                         "Linux times out the path or the command"},
+    [WAIT_DROPPED] = {"dropped", WAIT_PLAIN,
+                      "Linux to retry, because another host has a fault too",
+                      "the commands complete or have had time to"},
     [WAIT_PATH_RETRY] = {"path-retry", WAIT_OPTIONAL,
                          "Linux to give up a silent path",
                          "that path fails or responds"},
@@ -386,7 +389,7 @@ may_be_dropped(const struct route *r, const struct scene *s)
 
     if (r->served_by == ROUTE_SELF && v->local_failing)
         return false;
-    return v->fence_costly && v->fence_stalls_all &&
+    return v->fence_costly && v->fence_stalls_all && !v->can_reconnect &&
            s->now_ms < r->fault.began_ms + DROPPED_WAIT_MS &&
            route_others_are_late(r, s);
 }
@@ -447,8 +450,8 @@ route_wait_for(const struct route *r, const struct scene *s, int to)
         [WAIT_RECONNECT] = avoidable && local && v->local_reconnects &&
                            (r->phase == ROUTE_LOCAL || !v->local_usable),
         [WAIT_PEER_RETRY] = late && works && retry == WAIT_PEER_RETRY,
-        [WAIT_MULTIPATH] =
-            late && ((works && leaves_to_linux) || may_be_dropped(r, s)),
+        [WAIT_MULTIPATH] = late && works && leaves_to_linux,
+        [WAIT_DROPPED] = late && to != ROUTE_SELF && may_be_dropped(r, s),
         [WAIT_PATH_RETRY] = (avoidable && works && r->called_off) || shared ||
                             (late && works && local && v->path_fence &&
                              !route_has_waited_enough(r, s)),

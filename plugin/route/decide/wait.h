@@ -24,6 +24,7 @@ enum wait_reason {
     WAIT_RECONNECT,
     WAIT_PEER_RETRY,
     WAIT_MULTIPATH,
+    WAIT_DROPPED,
     WAIT_PATH_RETRY,
     WAIT_BUSY,
     WAIT_KEY_QUEUE,

@@ -42,6 +42,8 @@ check "status says so, and names the remedy" \
 resets_drop=(think_ms=500 bulk=no initiator=fc aborts=silent preempt=refused)
 check "hosts whose commands a fence has dropped do not fail over in turn" \
     holds 'failovers <= 5' "${resets_drop[@]}" hosts=8 seeds=6 story=cut:1-4+20
+check "with open-iscsi, which ends dropped commands, two silent hosts fail over at once" \
+    holds 'wait < 15' "${resets_drop[@]}" initiator=iscsi hosts=4 seeds=2 story=stall:1,2+40
 check "hosts that stay silent together still fail over" \
     holds 'failovers >= 1' "${resets_drop[@]}" story=stall:1,2+55
 check "idle NVMe namespaces do not make silent paths look full" \
