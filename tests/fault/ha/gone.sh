@@ -160,7 +160,11 @@ is "b's write did not come again" "$(landed O)" "$landed"
 
 post proxy-c /drain >/dev/null
 check "c is drained" eventually proxy_is c drained
-check "which is as good" says 0 'peer c, lun disk: clear' a b
+check "which is as good" says 1 'peer c, lun disk: clear' a b
+check "but no host can fence b now, so b's own writes get their time" grep -q \
+    'peer b, lun disk: not clear: a cannot fence it (it is drained)' "$LAB_DIR/said"
+check "which is limited" says 0 'peer c, lun disk: clear' a b --wait 1m
+check "and is no evidence" silent_of 'all clear'
 kill_proxy c
 check "a proxy that was killed is no proof" says 1 \
     'peer c, lun disk: not clear: its proxy does not answer' a b --wait 3s
@@ -183,6 +187,9 @@ kill -CONT "${LAB_PID[proxy-c]}"
 power_off c
 check "nor is a host that does not answer" says 1 \
     'peer c, lun disk: not clear: its proxy does not answer' a b
-check "one that is off as well is named" says 0 'writes of b, c$' a b c --wait 1m
+check "nor is one that is off, without a fence" says 1 \
+    'peer c, lun disk: not clear: a cannot fence it' a b c --wait 3s
+post proxy-a /undrain >/dev/null
+check "after a fence, both hosts are named" says 0 'all clear: .* writes of b, c$' a b c --wait 1m
 stop health-a # a failure is told
 lab_end
