@@ -31,8 +31,10 @@
     "hosts that are powered off in detourctl gone"
 #define HOLDS_OWN     ": the array may still hold its last writes"
 #define HOLDS_CARRIED ": the array may still hold writes that it has carried"
-#define WAIT_OWN      "remove that cause, or wait up to 30 seconds"
-#define WAIT_CARRIED  "remove that cause, or wait up to 5 minutes"
+#define WAIT_OWN                                                               \
+    "remove that cause; without --strict, this wait ends within 30 seconds"
+#define WAIT_CARRIED                                                           \
+    "remove that cause; without --strict, this wait ends within 5 minutes"
 #define STARTING "a host may be booting: wait for its proxy to start"
 #define SPARED                                                                 \
     "it does not respond and was not fenced, because it may be running VMs: "  \
