@@ -94,6 +94,16 @@ is_redirected(const json_t *plugin)
     return field_is(json_object_get(plugin, "route"), "phase", "redirected");
 }
 
+static const char *
+price_of_redirect(const json_t *plugin)
+{
+    const json_t *route = json_object_get(plugin, "route");
+
+    if (field_true(json_object_get(route, "wait"), "spares_others"))
+        return ", which pauses the other hosts too";
+    return "";
+}
+
 const char *
 compare_advise_paths(const json_t *plugin, const json_t *stalled,
                      char advice[COMPARE_ADVICE_MAX])
@@ -110,8 +120,8 @@ compare_advise_paths(const json_t *plugin, const json_t *stalled,
     else
         field_print(advice, COMPARE_ADVICE_MAX,
                     "The peers are prompt, so check this host: " OWN_PARTS
-                    ". To use a peer meanwhile: detourctl redirect %s",
-                    field_text(plugin, "lun"));
+                    ". To use a peer meanwhile%s: detourctl redirect %s",
+                    price_of_redirect(plugin), field_text(plugin, "lun"));
     return advice;
 }
 
@@ -124,9 +134,9 @@ compare_advise_stall(const json_t *plugin, const json_t *stalled,
     if (!blame_array(plugin, stalled, advice))
         field_print(advice, COMPARE_ADVICE_MAX,
                     "Check the paths of %s, which carries the I/O, and the "
-                    "network to it. To use another peer: detourctl redirect %s "
-                    "PEER",
+                    "network to it. To use another peer%s: detourctl redirect "
+                    "%s PEER",
                     field_text(json_object_get(plugin, "route"), "peer"),
-                    field_text(plugin, "lun"));
+                    price_of_redirect(plugin), field_text(plugin, "lun"));
     return advice;
 }

@@ -125,8 +125,9 @@ report_wait(struct router *r, const struct route *t)
         return json_null();
     lun_get_status(r->lun, &st);
     wait = json_pack(
-        "{ss ss ss sb so}", "name", w->name, "for", w->what, "until", w->until,
-        "safety", w->kind == WAIT_SAFETY, "detail",
+        "{ss ss ss sb sb so}", "name", w->name, "for", w->what, "until",
+        w->until, "safety", w->kind == WAIT_SAFETY, "spares_others",
+        r->spares_others || why == WAIT_DROPPED, "detail",
         st.key_path[0] && route_holds(t->phase)
             ? json_sprintf("the registration waits on path %s", st.key_path)
             : reason(r, t->failure));

@@ -39,6 +39,11 @@ status_says() { "$SIM" trace=2 "seed=${SIM_SEED:-1}" "${@:2}" | grep " ctl .*$1"
 check "status says so, and names the remedy" \
     status_says 'a fence would stall every host.*multipathd fail path' "${site[@]}" think_ms=1000 depth=1 \
     aborts=silent pr_order=exclusive abort_ms=15000 story=hang:1+55
+check "and the price of a redirect" \
+    status_says 'pauses the other hosts too: detourctl redirect' "${site[@]}" think_ms=1000 depth=1 \
+    aborts=silent pr_order=exclusive abort_ms=15000 story=hang:1+55
+check "which a cheap fence does not have" \
+    status_says 'meanwhile: detourctl redirect' "${site[@]}" think_ms=1000 depth=1 story=hang:1+55
 resets_drop=(think_ms=500 bulk=no initiator=fc aborts=silent preempt=refused)
 check "hosts whose commands a fence has dropped do not fail over in turn" \
     holds 'failovers <= 5' "${resets_drop[@]}" hosts=8 seeds=6 story=cut:1-4+20
