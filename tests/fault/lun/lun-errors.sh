@@ -9,6 +9,8 @@
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../../lib/lab.sh"
+# shellcheck source=tests/lib/faults.sh
+. "$(dirname "$0")/../../lib/faults.sh"
 lab_enter "$@"
 
 lab_up
@@ -69,6 +71,8 @@ for h in a b; do
 done
 stop_proxy b
 tgt --op update --mode logicalunit --tid 1 --lun 1 --params readonly=1
+# Path 2's login hangs at its last command, INQUIRY for page B2h.
+filter a out san2 @ih,256,24 0x1201b2 drop || lab_failed "no packet filter"
 start_plugin a
 expect_route a local
 check "a read-only LUN is served" timeout 8 nbdinfo --size "$(uri a)"
@@ -76,4 +80,10 @@ check "and is said to be read-only" \
     timeout 8 nbdinfo --is read-only "$(uri a)"
 is "reads go through" "$(try "$(uri a)" 'h.pread(4096, 0)')" ok
 is "writes do not" "$(try "$(uri a)" 'h.pwrite(bytes(4096), 0)')" EPERM
+
+# tgtd refuses MODE SENSE on a session that has not registered yet.
+filter_off a
+check "path 2 completes its login after path 1 has registered" eventually paths_are a "good good"
+check "the LUN is still said to be read-only" \
+    timeout 8 nbdinfo --is read-only "$(uri a)"
 lab_end
