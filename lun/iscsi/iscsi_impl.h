@@ -272,6 +272,7 @@ struct iscsi_info {
     uint32_t preferred;
     struct topology topology;
     uint32_t max_io;
+    bool mode_read;  /* the last MODE SENSE has returned data */
     bool mode_known; /* the next three were told; see iscsi_setup_mode */
     bool readonly;
     bool fua;           /* DPOFUA */
@@ -639,6 +640,12 @@ int iscsi_setup(struct iscsi_path *p, struct iscsi_info *info);
 /* iscsi_setup_again - p serves, and has had a unit attention: ask which LUN it
  * is.  One that is not ours is the end of the session: p->trouble. */
 void iscsi_setup_again(struct iscsi_path *p);
+
+/* iscsi_setup_adopt_locked - make what a path has learned the LUN's information.
+ * Without a mode page of its own, it has only a copy that may be outdated, so the
+ * LUN keeps its write protection and cache setting. */
+void iscsi_setup_adopt_locked(struct iscsi_lun *l,
+                              const struct iscsi_info *info);
 
 /* iscsi_setup_same_locked - the LUN must be the same one over every path, and
  * the expected one; false: p->trouble says what it is. */

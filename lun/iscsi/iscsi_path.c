@@ -484,15 +484,8 @@ static void
 learn_locked(struct iscsi_lun *l, const struct iscsi_info *info)
 {
     struct lun_array a = kept_names(info->inquiry, sizeof(info->inquiry));
-    struct iscsi_info before = l->info;
 
-    l->info = *info;
-    /* The target has refused this login the mode page; the keeper reads it again. */
-    if (!info->mode_known) {
-        l->info.readonly = before.readonly;
-        l->info.fua = before.fua;
-        l->info.write_cache = before.write_cache;
-    }
+    iscsi_setup_adopt_locked(l, info);
     if (l->known)
         return;
     l->known = true;

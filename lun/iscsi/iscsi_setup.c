@@ -252,7 +252,8 @@ static void
 parse_mode(const uint8_t *header, int n, struct iscsi_info *info)
 {
     info->mode_known = n != -EBADE;
-    if (n < 3)
+    info->mode_read = n >= 3;
+    if (!info->mode_read)
         return;
     info->readonly = header[2] & 0x80;
     info->fua = header[2] & 0x10;
@@ -375,6 +376,19 @@ iscsi_setup_same_locked(struct iscsi_path *p, const struct iscsi_info *info)
 }
 
 void
+iscsi_setup_adopt_locked(struct iscsi_lun *l, const struct iscsi_info *info)
+{
+    struct iscsi_info before = l->info;
+
+    l->info = *info;
+    if (info->mode_read)
+        return;
+    l->info.readonly = before.readonly;
+    l->info.fua = before.fua;
+    l->info.write_cache = before.write_cache;
+}
+
+void
 iscsi_setup_again(struct iscsi_path *p)
 {
     struct iscsi_lun *l = p->lun;
@@ -388,7 +402,7 @@ iscsi_setup_again(struct iscsi_path *p)
     l->strangers += !same;
     p->indirect = shown.indirect;
     if (same)
-        l->info = shown;
+        iscsi_setup_adopt_locked(l, &shown);
     pthread_cond_broadcast(&l->changed);
     pthread_mutex_unlock(&l->lock);
     if (same)

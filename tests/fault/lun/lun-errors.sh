@@ -72,7 +72,7 @@ done
 stop_proxy b
 tgt --op update --mode logicalunit --tid 1 --lun 1 --params readonly=1
 # Path 2's login hangs at its last command, INQUIRY for page B2h.
-filter a out san2 @ih,256,24 0x1201b2 drop || lab_failed "no packet filter"
+filter a out san2 @ih,256,24 0x1201b2 counter drop || lab_failed "no packet filter"
 start_plugin a
 expect_route a local
 check "a read-only LUN is served" timeout 8 nbdinfo --size "$(uri a)"
@@ -82,6 +82,8 @@ is "reads go through" "$(try "$(uri a)" 'h.pread(4096, 0)')" ok
 is "writes do not" "$(try "$(uri a)" 'h.pwrite(bytes(4096), 0)')" EPERM
 
 # tgtd refuses MODE SENSE on a session that has not registered yet.
+login_hangs() { in_host a nft list table inet faults | grep 'packets [1-9]'; }
+check "path 2's login hangs" eventually login_hangs
 filter_off a
 check "path 2 completes its login after path 1 has registered" eventually paths_are a "good good"
 check "the LUN is still said to be read-only" \
