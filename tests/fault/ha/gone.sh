@@ -163,8 +163,10 @@ check "c is drained" eventually proxy_is c drained
 check "which is as good" says 1 'peer c, lun disk: clear' a b
 check "but no host can fence b now, so b's own writes get their time" grep -q \
     'peer b, lun disk: not clear: a cannot fence it (it is drained)' "$LAB_DIR/said"
-check "which is limited" says 0 'peer c, lun disk: clear' a b --wait 1m
+check "the advice promises an end only without --strict" grep -q 'without --strict, this wait ends' "$LAB_DIR/said"
+check "the wait ends" says 0 'peer c, lun disk: clear' a b --wait 1m
 check "and is no evidence" silent_of 'all clear'
+check "with --strict it has not ended" says 1 'peer b, lun disk: not clear' a b --strict --wait 3s
 kill_proxy c
 check "a proxy that was killed is no proof" says 1 \
     'peer c, lun disk: not clear: its proxy does not answer' a b --wait 3s
