@@ -49,8 +49,8 @@ check "hosts whose commands a fence has dropped do not fail over in turn" \
     holds 'failovers <= 5' "${resets_drop[@]}" hosts=8 seeds=6 story=cut:1-4+20
 check "with open-iscsi, which ends dropped commands, two silent hosts fail over at once" \
     holds 'wait < 15' "${resets_drop[@]}" initiator=iscsi hosts=4 seeds=2 story=stall:1,2+40
-check "hosts that stay silent together still fail over" \
-    holds 'failovers >= 1' "${resets_drop[@]}" story=stall:1,2+55
+check "a host that stops responding after another one waits only for a limited time" \
+    holds 'wait < 100' "${resets_drop[@]}" seeds=5 story='stall:2+120 stall:1@3+120'
 check "idle NVMe namespaces do not make silent paths look full" \
     holds 'failovers == 1 && wait < 2.2' transport=nvme idle_luns=7 hosts=2 seeds=6 think_ms=20 depth=32 bulk=no \
     failback_s=1 story=stall:1+6
