@@ -84,7 +84,8 @@ life_sample_nvme(struct life *l, const struct traffic *t, uint64_t probe_ms,
         l->has_sent = false;
     }
     compare(l, t, now_ms);
-    if (!t->full || l->has_sent)
+    /* Growth disproves only a guessed share.  A busy queue grows to its limit. */
+    if (!t->full || (l->has_sent && !t->exhausted))
         return false;
     l->signs.held_ms = now_ms;
     return true;

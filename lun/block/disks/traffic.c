@@ -102,6 +102,7 @@ traffic_of_nvme(const char *head, const struct nvme_path *p)
     tags = sysfs_read_number(head, attribute);
     /* A fabric reserves one tag for its Connect command. */
     t.full = tags > 1 && t.commands * sharers >= tags - 1;
+    t.exhausted = tags > 1 && t.commands >= tags - 1;
     return t;
 }
 

@@ -15,7 +15,8 @@ struct traffic {
     uint64_t writing;           /* writes in flight */
     uint64_t commands;          /* in flight */
     bool full;                  /* they may have used up the queue */
-    bool refused; /* the array has sent one back, so Linux sends no more */
+    bool exhausted; /* NVMe: they would fill it without other namespaces */
+    bool refused;   /* the array has sent one back, so Linux sends no more */
 };
 
 /* traffic_of_disk - of a SCSI disk.

@@ -125,6 +125,17 @@ test_an_nvme_queue_may_have_filled_just_before_the_probe(void **state)
     assert_true(nvme_is_held(&l, 127, 1200, 1500));
 }
 
+static void
+test_an_nvme_queue_that_grows_to_its_limit_is_full(void **state)
+{
+    const struct traffic t = {.commands = 127, .full = true, .exhausted = true};
+    struct life l = {0};
+
+    (void)state;
+    nvme_is_held(&l, 60, 900, 1000);
+    assert_true(life_sample_nvme(&l, &t, 900, 1250));
+}
+
 static struct lun_writes
 sample_writes(struct life *l, struct traffic t, uint64_t now_ms)
 {
@@ -173,6 +184,7 @@ main(void)
             test_an_nvme_queue_that_takes_commands_after_the_probe_is_not_full),
         cmocka_unit_test(
             test_an_nvme_queue_may_have_filled_just_before_the_probe),
+        cmocka_unit_test(test_an_nvme_queue_that_grows_to_its_limit_is_full),
         cmocka_unit_test(test_writes_flow_only_while_they_are_prompt_or_absent),
         cmocka_unit_test(test_writes_that_find_the_queue_full_are_not_prompt),
         cmocka_unit_test(test_a_lost_read_is_no_full_queue),
