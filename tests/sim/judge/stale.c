@@ -142,12 +142,20 @@ has_rebooted(const struct task *t)
            judge_last(h, t->command.lun, CHANGED_KEY) > h->booted;
 }
 
+/* The next plugin has gone on locally, as the control does.  Once it has resent
+ * the write there, a later failover has no reason for a fence. */
+static bool
+outlived_its_asker(const struct task *t, const struct host *newer)
+{
+    return t->asker_exited && (newer == t->path->host || t->resent);
+}
+
 static bool
 is_on_lost_controller(const struct task *t, const struct host *newer)
 {
     return !task_is_connected(t) &&
-           (was_repeated(t) ||
-            (newer == t->path->host && (!t->abort_failed || t->asker_exited)) ||
+           (was_repeated(t) || (newer == t->path->host && !t->abort_failed) ||
+            outlived_its_asker(t, newer) ||
             (t->resent && !t->aborted) || met_foreign_fence(t, newer) ||
             has_rebooted(t));
 }

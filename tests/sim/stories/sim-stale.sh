@@ -24,6 +24,9 @@ check "nor does an NVMe abort whose failure is never reported" \
 check "nor does a plugin's restart after a peer has reported that abort as unfinished" \
     holds '!stale && fences >= 1' "${site[@]}" seeds=3 transport=nvme preempt=fails bulk=no \
     story='cut:1/1+20 cut:1/0+3 isolate:1@6.5+10 kill-plugin:1@9'
+check "nor does a restart before that report, if the next plugin has only a peer" \
+    holds '!stale && control_stale' "${site[@]}" seeds=3 transport=nvme preempt=fails bulk=no \
+    abort_ms=40000 story='cut:1/1+40 cut:1/0+25 isolate:1@4+6 kill-plugin:1@6'
 
 site=("${HASTY[@]}" think_ms=500 abort_ms=15000)
 check "a write that conflicts after a peer's fence has failed counts as unfinished" \
