@@ -287,9 +287,10 @@ get_status(void *b, struct lun_status *st)
     st->can_trim = info->unmap && guarded;
     st->can_zero = true;
     st->view.flush = VIEW_FLUSH_NATIVE;
-    if (info->mode_known)
-        st->view.cache =
-            info->write_cache ? VIEW_CACHE_VOLATILE : VIEW_CACHE_NONE;
+    if (info->write_cache)
+        st->view.cache = VIEW_CACHE_VOLATILE;
+    else if (info->mode_read)
+        st->view.cache = VIEW_CACHE_NONE;
     /* The commands of one request are sent one after the other. */
     st->max_trim =
         (uint32_t)MIN(MAX(info->unmap_max, ISCSI_MAX_ASKED), LUN_BULK_MAX);
