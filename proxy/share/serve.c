@@ -122,7 +122,7 @@ waiting(struct serve *s, const struct serve_sample *w, uint64_t now_ms)
     }
     if (now_ms < s->retry_ms)
         return 0;
-    return enter(s, SERVE_REGISTERING, "paths are good", now_ms,
+    return enter(s, SERVE_REGISTERING, "waiting for its key", now_ms,
                  SERVE_REGISTER);
 }
 
