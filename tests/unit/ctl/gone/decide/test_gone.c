@@ -796,6 +796,8 @@ test_gone_warning_is_no_evidence_and_fails_if_strict(void **state)
     gone_insist(lines);
     assert_false(gone_clear(lines));
     assert_true(field_is(json_array_get(lines, 1), "reason", "x"));
+    assert_non_null(strstr(field_text(json_array_get(lines, 1), "advice"),
+                           "without --strict"));
     json_array_remove(lines, 1);
     assert_true(gone_has_evidence(lines));
 }
