@@ -139,8 +139,9 @@ LINK     := $(CC) -pthread -Wl,--as-needed $(if $(SANITIZE),\
 
 # Whatever is built depends on these words, and so on the version: a file keeps
 # them.  What only installs takes what is there, if it is of this version.
+# make 4.3 sometimes keeps the final newline of a file that it reads.
 WORDS    := $(strip $(filter-out ccache -Werror,$(COMPILE) : $(LINK)))
-BUILT    := $(file <$(BUILD)/flags)
+BUILT    := $(strip $(file <$(BUILD)/flags))
 ifeq ($(filter-out install uninstall,$(GOALS)),)
 WORDS    := $(if $(findstring '"$(VERSION)"',$(BUILT)),$(BUILT),$(WORDS))
 endif

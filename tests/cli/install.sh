@@ -21,6 +21,8 @@ compiles() {
 }
 is "an object is compiled" "$(compiles)" 1
 is "once" "$(compiles)" 0
+touch -r "$dir/build/flags" "$dir/time" && echo >>"$dir/build/flags" && touch -r "$dir/time" "$dir/build/flags"
+is "also if make reads the recorded flags with a final newline" "$(compiles)" 0
 is "anew for another version" "$(compiles VERSION=9.9)" 1
 is "and for another flag" "$(compiles VERSION=9.9 CFLAGS=-O1)" 1
 is "which takes none of ours away" \
