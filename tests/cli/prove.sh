@@ -104,7 +104,7 @@ fail keys-everywhere fail generation fail strangers-trim fail cut-off note reset
     "rule op=capacity port=3 count=1 data=6:0000" \
     "rule op=flush sense=5/20/00" \
     "rule op=mode data=2:00" \
-    "rule op=read port=3 hold=before for=20" \
+    "rule op=read port=3 hold=before for=200" \
     "rule op=pr-out sa=6 count=1 sense=5/26/00" \
     "rule op=pr-in sa=0 port=3 skip=1 count=1 data=4:00000000" \
     "rule op=pr-in sa=0 data=0:00000001" \
