@@ -95,7 +95,7 @@ _Static_assert(ISCSI_URL_PORTALS_MAX <= LUN_PATH_MAX,
  * that it had failed. */
 #define ISCSI_SHUN_MS  60000
 #define ISCSI_AVOID_MS 10000
-/* how often write protection is read again while it is on */
+/* how often the mode pages are read while that fails, or shows protection */
 #define ISCSI_MODE_MS 2000
 /* a registration without a member for longer is as good as no path */
 #define ISCSI_JOIN_MS 1000

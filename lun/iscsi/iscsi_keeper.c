@@ -34,11 +34,11 @@ enum work {
 };
 
 /* A target may tell write protection only to registered sessions, and may lift
- * it without a unit attention. */
+ * it without a unit attention.  A page that was not read may hide a cache. */
 static bool
 mode_is_open_locked(const struct iscsi_lun *l)
 {
-    return l->known && (!l->info.mode_known || l->info.readonly);
+    return l->known && (!l->info.mode_read || l->info.readonly);
 }
 
 static enum work
