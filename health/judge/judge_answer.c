@@ -152,15 +152,6 @@ needs_key(const struct picture *p, const char *lun)
     return l && l->fence == CONFIG_FENCE_PR && !l->readonly;
 }
 
-static const char *
-missing_key_advice(const json_t *status)
-{
-    if (field_is(json_object_get(status, "reservation"), "state", "reserved"))
-        return "If this lasts, the process logs why.";
-    return "If this lasts, the process logs why. Only if the array has no "
-           "reservations, set fence = drain on all hosts.";
-}
-
 static void
 check_registration(struct bench *b, const char *lun, const json_t *status,
                    bool drained)
@@ -188,7 +179,7 @@ check_registration(struct bench *b, const char *lun, const json_t *status,
     else if (!field_is(r, "state", "registered") && !drained &&
              needs_key(b->p, lun))
         warn_of(&c, "fence = pr, but this host's key is not on the LUN",
-                missing_key_advice(status));
+                "If this lasts, the process logs why.");
     else if (field_true(r, "unfenced_path") &&
              !field_is(json_object_get(status, "verdict"), "state", "good"))
         warn_of(&c,

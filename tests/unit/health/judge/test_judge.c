@@ -259,7 +259,7 @@ test_judge_missing_key_is_told_where_one_is_needed(void **state)
 }
 
 static void
-test_judge_advises_drain_only_for_a_lun_that_is_not_reserved(void **state)
+test_judge_does_not_advise_drain_for_a_missing_key(void **state)
 {
     static const char *const answers[] = {
         PLUGIN_OF(LOCAL, QUIET,
@@ -278,8 +278,8 @@ test_judge_advises_drain_only_for_a_lun_that_is_not_reserved(void **state)
         heard("plugin-vm1-a", 100, answers[pending]);
         checks = judge(&picture, &now);
         check = find(checks, "plugin-vm1-a", "registration");
-        assert_int_equal(!!strstr(field_text(check, "advice"), "drain"),
-                         pending);
+        assert_non_null(check);
+        assert_null(strstr(field_text(check, "advice"), "drain"));
     }
 }
 
@@ -554,7 +554,7 @@ main(void)
         TEST(test_judge_writes_of_a_process_that_has_ended),
         TEST(test_judge_map_that_queues_is_a_warning),
         TEST(test_judge_missing_key_is_told_where_one_is_needed),
-        TEST(test_judge_advises_drain_only_for_a_lun_that_is_not_reserved),
+        TEST(test_judge_does_not_advise_drain_for_a_missing_key),
         TEST(test_judge_drained_proxy_misses_no_key),
         TEST(test_judge_peer_with_another_lun_is_a_warning),
         TEST(test_judge_no_peer_is_a_warning_unless_there_is_no_other_host),
