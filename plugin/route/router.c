@@ -356,7 +356,7 @@ noticed(struct router *r, const struct route_view *view, struct news *n)
     /* A session keeps the flags that it was opened with. */
     if (session_limits(r->session)->skips_flushes &&
         lun_cache(r->lun) != VIEW_CACHE_NONE)
-        router_reopen(r, "the LUN has a write cache now");
+        router_reopen(r, "the LUN may have a write cache now");
     n->ev.kind = ROUTE_EV_PEER_DRAINS;
     snprintf(n->why, sizeof n->why, "the LUN is write-protected on the peer");
     if (peer_lost_writes(r, view))

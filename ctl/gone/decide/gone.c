@@ -52,8 +52,8 @@
 #define OWN_FENCE_S 30
 
 #define STRICT_ADVICE                                                          \
-    "remove that cause, or wait for the array's command timeout and run this " \
-    "without --strict"
+    "remove that cause; if only the array may hold writes, wait for its "      \
+    "command timeout and run this without --strict"
 
 enum advice {
     NO_ADVICE,
