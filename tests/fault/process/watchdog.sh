@@ -71,9 +71,10 @@ check "b's helpers are continued" eventually server b '! pgrep --runstates T'
 check "events has the pause" eventually server a \
     "detourctl events | grep -E 'was restarted.*longest wait [1-9][0-9]+\.'"
 
-kill -STOP -- "-${LAB_PID[kernel-a]}"
+# Only the kernel: User-Mode Linux kills a process of its own that gets SIGCONT.
+kill -STOP "${LAB_PID[kernel-a]}"
 nap 25000
-kill -CONT -- "-${LAB_PID[kernel-a]}"
+kill -CONT "${LAB_PID[kernel-a]}"
 check "the host has noticed its pause" eventually logged kernel-a 'did not run for [2-9][0-9]\.'
 is "which restarts nothing" "$(restarts)" "1 1"
 
