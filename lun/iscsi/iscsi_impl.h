@@ -655,9 +655,10 @@ bool iscsi_setup_same_locked(struct iscsi_path *p,
 /* iscsi_setup_mode - ask for write protection and DPOFUA again, through a
  * nexus that has registered.
  *
+ * optional: a missing answer does not count against the path
  * errors:  as iscsi_control_run; -EBADE: it is not registered (any more)
  */
-int iscsi_setup_mode(const struct lun_via *via);
+int iscsi_setup_mode(const struct lun_via *via, bool optional);
 
 /* ---- iscsi_task.c: commands in flight; in the path's thread ------------- */
 

@@ -110,7 +110,7 @@ do_work(struct iscsi_lun *l, enum work work, struct lun_via *via)
     case WORK_CHECK:
         return via->path ? iscsi_pr_look(l, via) : -ENOLINK;
     case WORK_MODE:
-        return iscsi_setup_mode(via);
+        return iscsi_setup_mode(via, true);
     case WORK_JOIN:
         return iscsi_pr_join(l, via);
     case WORK_BURY:
