@@ -186,7 +186,9 @@ kernel_wait() {
 kernel_off() {
     local cable
     kernel_unplug "$1"
-    kill -KILL -- "-${LAB_PID["kernel-$1"]}"
+    # The kernel first: it panics if it sees one of its processes killed from outside.
+    kill -KILL "${LAB_PID["kernel-$1"]}"
+    kill -KILL -- "-${LAB_PID["kernel-$1"]}" 2>/dev/null
     lab_kill "kernel-$1" KILL
     for cable in "${KERNEL_CABLES[@]}"; do
         ip link del "$1-$cable"
