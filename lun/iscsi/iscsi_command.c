@@ -150,6 +150,12 @@ needs_sync(const struct iscsi_request *r)
     return r->io.op != LUN_WRITE || r->cached;
 }
 
+static bool
+may_have_cache(const struct iscsi_info *info)
+{
+    return info->write_cache || !info->mode_read;
+}
+
 /* A command was carried out: the next one, or the end.  If the target has lost
  * acknowledged writes meanwhile, a request that is to be durable may be one of
  * them.  A LUN_FLUSH learns of the loss from flushes.h. */
@@ -159,7 +165,7 @@ advance(struct iscsi_path *p, struct iscsi_request *r)
     r->done += r->step;
     r->tries = 0;
     if ((r->io.op == LUN_WRITE || r->io.op == LUN_ZERO) &&
-        !(r->io.flags & LUN_FUA) && p->info.write_cache)
+        !(r->io.flags & LUN_FUA) && may_have_cache(&p->info))
         iscsi_task_unflushed(p->lun, ISCSI_UNFLUSHED_ADD);
     if (r->syncing) {
         bool lost = r->io.op != LUN_FLUSH && r->losses != p->lun->losses;

@@ -356,7 +356,6 @@ iscsi_control_wait(struct iscsi_path *p, struct iscsi_control *c,
                    uint64_t deadline_ms)
 {
     struct iscsi_lun *l = p->lun;
-    bool optional_page = c->optional && c->in_max > 0;
     uint64_t ask_ms;
     int err;
 
@@ -366,10 +365,9 @@ iscsi_control_wait(struct iscsi_path *p, struct iscsi_control *c,
            wait_cond(&l->changed, &l->lock, MIN(ask_ms, deadline_ms)))
         ;
     err = c->done ? c->error : -ETIMEDOUT;
-    /* a caller's short deadline says nothing about the path; nor does a page
-     * that I/O can do without */
+    /* a caller's short deadline says nothing about the path */
     if (err == -ETIMEDOUT)
-        p->silent += !optional_page && (c->done || clock_ms() >= ask_ms);
+        p->silent += c->done || clock_ms() >= ask_ms;
     else if (err != -ENOLINK)
         p->silent = 0;
     return err;

@@ -95,7 +95,7 @@ _Static_assert(ISCSI_URL_PORTALS_MAX <= LUN_PATH_MAX,
  * that it had failed. */
 #define ISCSI_SHUN_MS  60000
 #define ISCSI_AVOID_MS 10000
-/* how often the mode pages are read while that fails, or shows protection */
+/* how often write protection is read again while it is on */
 #define ISCSI_MODE_MS 2000
 /* a registration without a member for longer is as good as no path */
 #define ISCSI_JOIN_MS 1000
@@ -655,10 +655,9 @@ bool iscsi_setup_same_locked(struct iscsi_path *p,
 /* iscsi_setup_mode - ask for write protection and DPOFUA again, through a
  * nexus that has registered.
  *
- * optional: a missing answer does not count against the path
  * errors:  as iscsi_control_run; -EBADE: it is not registered (any more)
  */
-int iscsi_setup_mode(const struct lun_via *via, bool optional);
+int iscsi_setup_mode(const struct lun_via *via);
 
 /* ---- iscsi_task.c: commands in flight; in the path's thread ------------- */
 

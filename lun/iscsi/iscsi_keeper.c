@@ -34,11 +34,11 @@ enum work {
 };
 
 /* A target may tell write protection only to registered sessions, and may lift
- * it without a unit attention.  A page that was not read may hide a cache. */
+ * it without a unit attention. */
 static bool
 mode_is_open_locked(const struct iscsi_lun *l)
 {
-    return l->known && (!l->info.mode_read || l->info.readonly);
+    return l->known && (!l->info.mode_known || l->info.readonly);
 }
 
 static enum work
@@ -110,7 +110,7 @@ do_work(struct iscsi_lun *l, enum work work, struct lun_via *via)
     case WORK_CHECK:
         return via->path ? iscsi_pr_look(l, via) : -ENOLINK;
     case WORK_MODE:
-        return iscsi_setup_mode(via, true);
+        return iscsi_setup_mode(via);
     case WORK_JOIN:
         return iscsi_pr_join(l, via);
     case WORK_BURY:

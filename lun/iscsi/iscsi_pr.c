@@ -501,7 +501,7 @@ register_anew(struct iscsi_lun *l)
               ? iscsi_inherit_fence(l, &via, register_and_bury)
               : register_and_bury(l, &via);
     if (!err && !LOCKED(&l->lock, l->info.mode_known))
-        err = iscsi_setup_mode(&via, false);
+        err = iscsi_setup_mode(&via);
     if (!err)
         err = begin(l, &via);
     give_up_nexus(l, &via, err);

@@ -410,7 +410,7 @@ iscsi_setup_again(struct iscsi_path *p)
 }
 
 int
-iscsi_setup_mode(const struct lun_via *via, bool optional)
+iscsi_setup_mode(const struct lun_via *via)
 {
     struct iscsi_lun *l = via->path->lun;
     struct iscsi_control *c = create(Q_MODE);
@@ -418,7 +418,6 @@ iscsi_setup_mode(const struct lun_via *via, bool optional)
 
     if (!c)
         return -ENOMEM;
-    c->optional = optional;
     err = iscsi_control_run(via->path, via->nexus, c, via->deadline_ms);
     if (err != -ENOLINK && err != -ETIMEDOUT && err != -EBADE) {
         LOCKED(&l->lock, parse_mode(c->in, length(c), &l->info));

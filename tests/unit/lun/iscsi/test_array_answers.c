@@ -243,19 +243,19 @@ test_write_lost_from_the_cache_fails_the_next_flush(void **state)
 }
 
 static void
-test_lost_cache_is_reported_after_a_mode_page_that_failed(void **state)
+test_lost_cache_is_reported_without_a_mode_page(void **state)
 {
     struct host h;
 
     (void)state;
-    array_do("rule op=mode sense=b/00/00 name=unreadable");
+    array_do("rule op=mode sense=b/00/00");
     host_up(&h, 1, 2);
-    array_do("forget unreadable");
-    await(&h, st.view.cache == VIEW_CACHE_VOLATILE);
+    assert_int_equal(status_of(&h).view.cache, VIEW_CACHE_UNKNOWN);
     assert_int_equal(write_byte(&h, 0, 1), 0);
     array_do("lose cache");
     array_do("attention 29/01");
     assert_int_not_equal(flush(&h), 0);
+    assert_int_equal(flush(&h), 0);
     assert_int_equal(host_down(&h), 0);
 }
 
@@ -528,7 +528,7 @@ main(int argc, char **argv)
         array_test(test_communication_failure_fails_a_flush_only_on_lio),
         array_test(test_flush_that_failed_once_is_an_error),
         array_test(test_write_lost_from_the_cache_fails_the_next_flush),
-        array_test(test_lost_cache_is_reported_after_a_mode_page_that_failed),
+        array_test(test_lost_cache_is_reported_without_a_mode_page),
         array_test(test_failure_of_an_abandoned_flush_is_kept),
         array_test(test_power_on_fails_a_flush_if_writes_may_be_lost),
         array_test(test_power_on_fails_a_flush_of_the_predecessors_writes),

@@ -629,39 +629,14 @@ test_optional_questions_that_fail_cost_no_path(void **state)
 }
 
 static void
-test_cache_is_unknown_until_the_mode_page_is_read(void **state)
+test_cache_is_unknown_if_the_mode_page_cannot_be_read(void **state)
 {
     struct host h;
 
     (void)state;
-    array_do("rule op=mode sense=b/00/00 name=unreadable");
+    array_do("rule op=mode sense=b/00/00");
     up(&h, 1, ONE_PATH);
     assert_int_equal(status_of(&h).view.cache, VIEW_CACHE_UNKNOWN);
-    array_do("forget unreadable"); /* without a unit attention */
-    pass_seconds(2);
-    await(&h, st.view.cache != VIEW_CACHE_UNKNOWN);
-    host_down(&h);
-}
-
-static void
-test_a_mode_page_that_hangs_costs_no_path(void **state)
-{
-    struct host h;
-    unsigned before;
-
-    (void)state;
-    array_do("rule op=mode sense=b/00/00 name=unreadable");
-    up(&h, 1, ONE_PATH);
-    before = logins;
-    array_do("rule op=mode hold=before name=hung");
-    array_do("forget unreadable");
-    for (int i = 0; i < 50; i++) {
-        assert_int_equal(read_byte(&h, 0), 0);
-        pass_seconds(2);
-    }
-    assert_int_equal(logins, before);
-    array_do("forget hung");
-    array_do("release");
     host_down(&h);
 }
 
@@ -710,8 +685,7 @@ main(int argc, char **argv)
         array_test(test_write_protection_is_read_again),
         array_test(test_transfer_limit_is_read_again),
         array_test(test_optional_questions_that_fail_cost_no_path),
-        array_test(test_cache_is_unknown_until_the_mode_page_is_read),
-        array_test(test_a_mode_page_that_hangs_costs_no_path),
+        array_test(test_cache_is_unknown_if_the_mode_page_cannot_be_read),
         array_test(test_optional_questions_wait_for_a_busy_lun),
     };
 
