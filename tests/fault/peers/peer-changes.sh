@@ -32,6 +32,7 @@ load_start b --rate 100
 load_start c --rate 100
 black_hole a
 expect_route a "redirected *"
+expect_io a # or the failover's own pause counts in the next window
 
 p=$(peer_of a)
 load_mark a upgraded
@@ -65,6 +66,7 @@ black_hole b
 expect_route b "redirected *"
 check "b's proxy does not serve" eventually proxy_is b "[!s]*"
 check "a knows" eventually peer_says a b "path|lost|serv"
+expect_io a
 load_mark a chain
 # not_with_b - for a second, a is never redirected to b.
 not_with_b() {
