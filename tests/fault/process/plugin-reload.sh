@@ -55,6 +55,7 @@ if [[ ${FAULT_ALL-} ]]; then
     cut_path a 1
     cut_path a 2
     expect_route a "redirected *"
+    expect_io a # or the failover's own pause counts in the next window
     load_mark a away
     refused "a change on the detour" "reload again when" "s/^io_timeout = 4s/io_timeout = 5s/"
     expect_io a
