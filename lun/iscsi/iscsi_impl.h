@@ -272,7 +272,7 @@ struct iscsi_info {
     uint32_t preferred;
     struct topology topology;
     uint32_t max_io;
-    bool mode_read;  /* the last MODE SENSE has returned data */
+    bool mode_read;  /* MODE SENSE returned data; for the LUN: at any time */
     bool mode_known; /* the next three were told; see iscsi_setup_mode */
     bool readonly;
     bool fua;           /* DPOFUA */

@@ -383,6 +383,7 @@ iscsi_setup_adopt_locked(struct iscsi_lun *l, const struct iscsi_info *info)
     l->info = *info;
     if (info->mode_read)
         return;
+    l->info.mode_read = before.mode_read;
     l->info.readonly = before.readonly;
     l->info.fua = before.fua;
     l->info.write_cache = before.write_cache;
@@ -420,7 +421,13 @@ iscsi_setup_mode(const struct lun_via *via)
         return -ENOMEM;
     err = iscsi_control_run(via->path, via->nexus, c, via->deadline_ms);
     if (err != -ENOLINK && err != -ETIMEDOUT && err != -EBADE) {
-        LOCKED(&l->lock, parse_mode(c->in, length(c), &l->info));
+        struct iscsi_info info;
+
+        pthread_mutex_lock(&l->lock);
+        info = l->info;
+        parse_mode(c->in, length(c), &info);
+        iscsi_setup_adopt_locked(l, &info);
+        pthread_mutex_unlock(&l->lock);
         err = 0;
     }
     iscsi_control_put(l, c);

@@ -317,6 +317,25 @@ test_power_on_fails_a_flush_if_writes_may_be_lost(void **state)
     assert_int_equal(host_down(&h), 0);
 }
 
+/* The controllers reboot one after the other. */
+static void
+test_a_busy_mode_page_does_not_invent_a_cache(void **state)
+{
+    struct host h;
+
+    (void)state;
+    array_do("set cached 1 off");
+    host_up(&h, 1, 2);
+    array_do("rule op=mode status=busy");
+    power_on(&h, "2");
+    assert_int_equal(write_byte(&h, 0, 1), 0);
+    power_on(&h, "3");
+    power_on(&h, "2");
+    assert_int_equal(flush(&h), 0);
+    assert_int_equal(status_of(&h).view.cache, VIEW_CACHE_NONE);
+    assert_int_equal(host_down(&h), 0);
+}
+
 static void
 restart(struct host *h)
 {
@@ -531,6 +550,7 @@ main(int argc, char **argv)
         array_test(test_lost_cache_is_reported_without_a_mode_page),
         array_test(test_failure_of_an_abandoned_flush_is_kept),
         array_test(test_power_on_fails_a_flush_if_writes_may_be_lost),
+        array_test(test_a_busy_mode_page_does_not_invent_a_cache),
         array_test(test_power_on_fails_a_flush_of_the_predecessors_writes),
         array_test(test_power_loss_before_the_first_login_fails_one_flush),
         array_test(test_power_loss_is_dated_by_the_last_path),
