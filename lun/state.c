@@ -63,14 +63,15 @@ to_json(const struct state *s)
 
     for (size_t i = 0; i < s->npeers; i++)
         json_array_append_new(peers, json_string(s->peers[i]));
-    return json_pack("{sI sb so ss sI sI so so so* sI so*}", "generation",
+    return json_pack("{sI sb so ss sI sI so so so* sI so* so*}", "generation",
                      (json_int_t)s->generation, "local", s->local, "peers",
                      peers, "id", s->id, "size", (json_int_t)s->size,
                      "block_size", (json_int_t)s->block_size, "proofs",
                      proofs_to_json(s), "own_key", key_to_json(s->own_key),
                      "keyless", s->keyless ? json_true() : NULL, "device",
                      (json_int_t)s->device, "found_protected",
-                     s->found_protected ? json_true() : NULL);
+                     s->found_protected ? json_true() : NULL, "unfenced",
+                     s->unfenced ? key_to_json(s->unfenced) : NULL);
 }
 
 /* What is not there, or not as expected, is not known. */
@@ -83,6 +84,7 @@ proofs_from_json(const json_t *o, struct state *s)
     s->own_key = key_from_json(json_object_get(o, "own_key"));
     s->keyless = json_is_true(json_object_get(o, "keyless"));
     s->found_protected = json_is_true(json_object_get(o, "found_protected"));
+    s->unfenced = key_from_json(json_object_get(o, "unfenced"));
     s->device = (uint32_t)json_integer_value(json_object_get(o, "device"));
     json_array_foreach(json_object_get(o, "proofs"), i, one) {
         struct state_proof *p = &s->proofs[s->nproofs];

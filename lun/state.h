@@ -38,7 +38,8 @@ struct state {
     uint64_t own_key; /* of our host on the LUN; 0: none known */
     bool keyless; /* local or peers may have sent those writes without a key */
     bool found_protected; /* as in struct protection of the router */
-    uint32_t device; /* slots_sum of the device that they are about */
+    uint32_t device;      /* slots_sum of the device that they are about */
+    uint64_t unfenced;    /* bit i: the fence of peers[i] has failed */
 };
 
 struct state_file;

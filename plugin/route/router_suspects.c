@@ -86,14 +86,14 @@ save_now(struct router *r)
 }
 
 static void
-inherit(struct router *r, const char *name, bool as_peer)
+inherit(struct router *r, const char *name, bool unfenced)
 {
     struct suspect who = describe(name, config_host(r->opt.cfg, name),
                                   peers_find(r->peers, name));
 
     if (who.peer == ROUTE_SELF && strcmp(name, r->opt.cfg->self->name) != 0)
         who.peer = SUSPECT_STRAY;
-    who.unfenced = as_peer && who.peer == ROUTE_SELF;
+    who.unfenced = unfenced;
     suspects_inherit(&r->suspects, &who, r->state.keyless);
     if (suspects_is_unreachable(&r->suspects, &who))
         log_error("lun %s: host %s may hold stale writes and cannot be fenced "
@@ -110,12 +110,17 @@ void
 router_inherit_suspects(struct router *r)
 {
     const struct state *s = &r->state;
+    const char *self = r->opt.cfg->self->name;
 
     suspects_init(&r->suspects, r->opt.lun->fence == CONFIG_FENCE_PR);
     if (s->local)
-        inherit(r, r->opt.cfg->self->name, false);
-    for (size_t i = 0; i < s->npeers && rule_kept(RULE_DISK_SUSPECTS); i++)
-        inherit(r, s->peers[i], true);
+        inherit(r, self, false);
+    for (size_t i = 0; i < s->npeers && rule_kept(RULE_DISK_SUSPECTS); i++) {
+        /* Releases before 0.6.0 mark only this host, by listing it as a peer. */
+        bool is_self = strcmp(s->peers[i], self) == 0;
+
+        inherit(r, s->peers[i], is_self || (s->unfenced >> i & 1));
+    }
 }
 
 /* ---- without fences: wait and ask ---------------------------------------- */

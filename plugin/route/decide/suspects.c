@@ -274,6 +274,8 @@ record(struct state *state, const struct suspect *who)
             return true;
     if (state->npeers == STATE_HOSTS_MAX)
         return false;
+    if (who->unfenced)
+        state->unfenced |= UINT64_C(1) << state->npeers;
     memcpy(state->peers[state->npeers++], who->name, STATE_NAME_MAX);
     return true;
 }
@@ -287,6 +289,7 @@ suspects_record(const struct suspects *s, const struct suspect *used, size_t n,
 
     state->local = false;
     state->npeers = 0;
+    state->unfenced = 0;
     for (size_t i = 0; i < s->n; i++)
         fits &= record(state, &s->list[i]);
     for (size_t i = 0; i < n; i++) {

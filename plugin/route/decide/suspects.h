@@ -147,8 +147,8 @@ bool suspects_is_unreachable(const struct suspects *s,
 size_t suspects_to_fence(const struct suspects *s, int to,
                          const struct config_host **hosts);
 
-/* suspects_record - set local, peers and keyless of *state, for a successor.
- * This host is among the peers if it is unfenced.
+/* suspects_record - set local, peers, unfenced and keyless of *state, for a
+ * successor.  This host is among the peers if it is unfenced.
  *
  * used:    the n hosts that carry the I/O or are about to
  * errors:  -E2BIG more hosts than the file holds */

@@ -24,6 +24,10 @@ check "nor does an NVMe abort whose failure is never reported" \
 check "nor does a plugin's restart after a peer has reported that abort as unfinished" \
     holds '!stale && fences >= 1' "${site[@]}" seeds=3 transport=nvme preempt=fails bulk=no \
     story='cut:1/1+20 cut:1/0+3 isolate:1@6.5+10 kill-plugin:1@9'
+# Some seeds also meet a listed gap, so the judge decides here and not the field "stale".
+check "also if that abort was of the peer that carried the write" \
+    holds 'failovers >= 1' "${site[@]}" seeds=60 hosts=3 transport=nvme preempt=fails spdk=yes \
+    bulk=no story='redirect:1+4 cut:2/1@1.5+15 kill-plugin:1@8+6'
 check "nor does a restart before that report, if the next plugin has only a peer" \
     holds '!stale && control_stale' "${site[@]}" seeds=3 transport=nvme preempt=fails bulk=no \
     abort_ms=40000 story='cut:1/1+40 cut:1/0+25 isolate:1@4+6 kill-plugin:1@6'

@@ -377,6 +377,21 @@ test_state_of_the_first_release_is_read(void **state)
     assert_int_equal(s.own_key, 0);
 }
 
+static void
+test_state_keeps_the_unfenced_hosts(void **state)
+{
+    struct state s, back;
+    struct state_file *f = must_open(&s);
+
+    (void)state;
+    s = a_state(1);
+    s.unfenced = 1 << 1;
+    assert_int_equal(state_save(f, &s), 0);
+    state_close(f);
+    state_close(must_open(&back));
+    assert_int_equal(back.unfenced, 1 << 1);
+}
+
 /* Who may hold writes of ours is worth more than what can be found again. */
 static void
 test_state_leaves_out_proofs_that_do_not_fit(void **state)
@@ -662,6 +677,7 @@ main(void)
         TEST(test_state_lock_of_a_killed_process_is_waited_for),
         TEST(test_state_missing_folder_is_told),
         TEST(test_state_of_the_first_release_is_read),
+        TEST(test_state_keeps_the_unfenced_hosts),
         TEST(test_state_leaves_out_proofs_that_do_not_fit),
         TEST(test_state_too_much_is_an_error_and_keeps_the_former),
         TEST(test_state_torn_slot_falls_back_to_the_older),

@@ -258,6 +258,22 @@ test_route_state_names_each_host_once(void **state)
     assert_true(saved.local);
 }
 
+/* Host 1 also carries the I/O again. */
+static void
+test_route_state_marks_the_unfenced_hosts(void **state)
+{
+    struct world *w = *state;
+    const struct suspect used[] = {host(1), host(2)};
+    struct state saved = {.unfenced = UINT64_MAX};
+
+    inherit(w, 0);
+    inherit(w, 1);
+    suspects_fence_failed(&w->suspects, 0);
+    assert_int_equal(suspects_record(&w->suspects, used, 2, &saved), 0);
+    assert_string_equal(saved.peers[1], used[0].name);
+    assert_int_equal(saved.unfenced, 1 << 1);
+}
+
 int
 main(void)
 {
@@ -276,6 +292,7 @@ main(void)
             test_route_peer_that_failed_a_write_serves_only_after_a_fence),
         ROUTE_TEST(test_route_drain_newer_writes_keep_a_suspect),
         ROUTE_TEST(test_route_state_names_each_host_once),
+        ROUTE_TEST(test_route_state_marks_the_unfenced_hosts),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
