@@ -338,7 +338,7 @@ bool router_fence_failed(struct router *r, int to);
 /* router_doubt_own_fence - suspects_doubt_self, if the LUN is on NVMe. */
 void router_doubt_own_fence(struct router *r);
 
-/* router_retry_fences - between two moves: try to fence deferred suspects.
+/* router_retry_fences - between two moves: act on suspects_needs_retry.
  * router_end_retries - stop that. */
 void router_retry_fences(struct router *r, const struct route_view *view);
 void router_end_retries(struct router *r);

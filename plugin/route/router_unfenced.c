@@ -111,6 +111,7 @@ hear(struct router *r)
 {
     struct retry *t = &r->retry;
     const char *name = t->host->name;
+    const struct suspect *who = suspects_find(&r->suspects, name);
     char why[256];
     int e = t->asked ? session_answer(t->asked, why, sizeof why) : t->error;
 
@@ -124,7 +125,7 @@ hear(struct router *r)
             (t->disturbs
                  ? MIN(REST_FACTOR * (clock_ms() - t->began_ms), REST_MOST_MS)
                  : 0);
-    } else if (suspects_is_deferred(suspects_find(&r->suspects, name))) {
+    } else if (suspects_needs_retry(&r->suspects, who)) {
         log_info("lun %s: host %s is fenced now", router_lun_name(r), name);
         router_writes_ended(r, name, t->serial);
     }
@@ -154,7 +155,7 @@ router_retry_fences(struct router *r, const struct route_view *view)
         const struct suspect *who = &s->list[++t->turn % s->n];
         int by = ROUTE_SELF + (int)(t->turn / s->n % hosts);
 
-        if (suspects_is_deferred(who) && by != who->peer &&
+        if (suspects_needs_retry(s, who) && by != who->peer &&
             has_paths(view, by)) {
             t->disturbs = who->peer == ROUTE_SELF
                               ? r->route.phase == ROUTE_LOCAL

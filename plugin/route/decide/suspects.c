@@ -237,6 +237,19 @@ suspects_barred(const struct suspects *s)
     return peers;
 }
 
+/* Only after a restart can both this host and a peer be barred.  No route may
+ * then be left whose opening would fence either of them.  Once this host is
+ * fenced, the local route fences the peers. */
+bool
+suspects_needs_retry(const struct suspects *s, const struct suspect *who)
+{
+    if (!who || !who->unfenced)
+        return false;
+    if (!who->inherited)
+        return suspects_is_deferred(who);
+    return s->fences && who->peer == ROUTE_SELF && suspects_barred(s) != 0;
+}
+
 size_t
 suspects_to_fence(const struct suspects *s, int to,
                   const struct config_host **hosts)

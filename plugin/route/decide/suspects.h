@@ -134,6 +134,10 @@ const struct suspect *suspects_obstacle(const struct suspects *s, int to,
 /* suspects_barred - bit i: peer i must be fenced by another host before it serves. */
 uint64_t suspects_barred(const struct suspects *s);
 
+/* suspects_needs_retry - must the fence of who be repeated apart from the
+ * opening of a route?  who may be NULL. */
+bool suspects_needs_retry(const struct suspects *s, const struct suspect *who);
+
 /* suspects_is_unreachable - can who be neither fenced nor asked?  Then no route
  * opens until an administrator confirms that it is dead. */
 bool suspects_is_unreachable(const struct suspects *s,

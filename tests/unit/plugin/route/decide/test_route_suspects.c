@@ -274,6 +274,29 @@ test_route_state_marks_the_unfenced_hosts(void **state)
     assert_int_equal(saved.unfenced, 1 << 1);
 }
 
+static void
+test_route_own_fence_is_retried_if_a_peer_is_barred_too(void **state)
+{
+    struct world *w = *state;
+    struct suspects *s = &w->suspects;
+
+    inherit(w, SELF);
+    inherit(w, 0);
+    suspects_fence_failed(s, 0);
+    assert_null(suspects_obstacle(s, 0, 0)); /* that route fences this host */
+    assert_false(suspects_needs_retry(s, suspects_find(s, host(SELF).name)));
+
+    suspects_fence_failed(s, SELF);
+    assert_non_null(suspects_obstacle(s, 0, 0));
+    assert_non_null(suspects_obstacle(s, SELF, 0));
+    assert_true(suspects_needs_retry(s, suspects_find(s, host(SELF).name)));
+    assert_false(suspects_needs_retry(s, suspects_find(s, host(0).name)));
+
+    suspects_ended(s, host(SELF).name, 0);
+    assert_null(suspects_obstacle(s, SELF, 0));
+    assert_non_null(suspects_obstacle(s, 0, 0));
+}
+
 int
 main(void)
 {
@@ -293,6 +316,7 @@ main(void)
         ROUTE_TEST(test_route_drain_newer_writes_keep_a_suspect),
         ROUTE_TEST(test_route_state_names_each_host_once),
         ROUTE_TEST(test_route_state_marks_the_unfenced_hosts),
+        ROUTE_TEST(test_route_own_fence_is_retried_if_a_peer_is_barred_too),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
