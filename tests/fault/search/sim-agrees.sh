@@ -17,6 +17,8 @@ lab_enter "$@"
 
 LAB_REGION=1
 LAB_LUN_CONFIG+=$'\nreconnect = no' # or detour would prevent the chain
+# Dropped commands look like a lossy link.  The default hold-down after that outlasts calm_down.
+LAB_LUN_CONFIG+=$'\nfailback_max = 30s'
 CHAIN=5 # so many resets
 SITE=(hosts=3 paths=2 noop_s=5 polling_s=1 aborts=answered reconnect=no seeds=8
     "fast_io_fail_s=$LAB_FAST_IO_FAIL" "selector=$KERNEL_SELECTOR")
