@@ -22,6 +22,37 @@ plugin_of(const struct task *t)
     return vms[t->command.stamp.volume - volumes]->plugin;
 }
 
+/* Resent zeroes have no label, and get the version of any newer zeroes that wait
+ * for the same cells.  A resend completes before its request is acknowledged. */
+static bool
+resends_zeroes(const struct stamp *old, const struct stamp *new)
+{
+    if (!old->zeroes || !new->zeroes || old->offset != new->offset ||
+        old->end != new->end)
+        return false;
+    for (unsigned i = old->first; i < old->end; i++)
+        if (old->versions[i] > old->volume->cells[i].acknowledged)
+            return true;
+    return false;
+}
+
+/* Host h has completed c, which may be a copy of t. */
+static void
+note_copy(struct task *t, const struct host *h, const struct command *c)
+{
+    bool same = memcmp(t->command.stamp.versions, c->stamp.versions,
+                       sizeof c->stamp.versions) == 0;
+
+    if (same || resends_zeroes(&t->command.stamp, &c->stamp)) {
+        t->resent |= t->returned && t->path->host == h;
+        t->never_left |=
+            t->resent && plugin_of(t)->chose_a_peer < t->command.began;
+    }
+    if (same)
+        t->abandoned |=
+            !t->returned && t->path->host != h && t->command.began <= c->began;
+}
+
 void
 judge_returned(struct host *h, const struct command *c, int error)
 {
@@ -44,14 +75,8 @@ judge_returned(struct host *h, const struct command *c, int error)
             t->returned = now;
             t->error = error;
         } else if (!error && t->command.op == OP_WRITE &&
-                   t->command.stamp.volume == c->stamp.volume &&
-                   memcmp(t->command.stamp.versions, c->stamp.versions,
-                          sizeof c->stamp.versions) == 0) {
-            t->resent |= t->returned && t->path->host == h;
-            t->never_left |=
-                t->resent && plugin_of(t)->chose_a_peer < t->command.began;
-            t->abandoned |= !t->returned && t->path->host != h &&
-                            t->command.began <= c->began;
+                   t->command.stamp.volume == c->stamp.volume) {
+            note_copy(t, h, c);
         }
 }
 

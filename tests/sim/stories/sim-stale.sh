@@ -28,12 +28,15 @@ check "nor does a plugin's restart after a peer has reported that abort as unfin
 check "also if that abort was of the peer that carried the write" \
     holds 'failovers >= 1' "${site[@]}" seeds=60 hosts=3 transport=nvme preempt=fails spdk=yes \
     bulk=no story='redirect:1+4 cut:2/1@1.5+15 kill-plugin:1@8+6'
-check "a plugin resumes after a restart although the aborts of both hosts have failed" \
-    holds 'wait < 60' "${site[@]}" seeds=10 hosts=2 transport=nvme preempt=fails spdk=yes bulk=no \
-    story='cut:1/1+40 cut:1/0+4 burst:1@14+1 cut:2/1@14.5+25 kill-plugin:1@32'
 check "nor does a restart before that report, if the next plugin has only a peer" \
     holds '!stale && control_stale' "${site[@]}" seeds=3 transport=nvme preempt=fails bulk=no \
     abort_ms=40000 story='cut:1/1+40 cut:1/0+25 isolate:1@4+6 kill-plugin:1@6'
+check "a plugin resumes after a restart although the aborts of both hosts have failed" \
+    holds 'wait < 60' "${site[@]}" seeds=10 hosts=2 transport=nvme preempt=fails spdk=yes bulk=no \
+    story='cut:1/1+40 cut:1/0+4 burst:1@14+1 cut:2/1@14.5+25 kill-plugin:1@32'
+check "zeroes that are resent through a peer with a lost controller count as the listed gap" \
+    holds 'failovers >= 1' "${site[@]}" seeds=100 hosts=2 transport=nvme failback_s=2 \
+    story='unplug:1+16 cut:2/0@4+40 cut:2/1@4+5'
 
 site=("${HASTY[@]}" think_ms=500 abort_ms=15000)
 check "a write that conflicts after a peer's fence has failed counts as unfinished" \
