@@ -10,7 +10,7 @@ ifneq ($(word 2,$(CURDIR))$(word 2,$(BUILD)),)
 $(error make cannot build in a path with a space: move the tree, or change BUILD)
 endif
 
-VERSION  := 0.6.0
+VERSION  := 0.7.0
 REPORTED := $(shell deploy/version $(VERSION))
 PREFIX   ?= /usr/local
 BUILD    ?= build
