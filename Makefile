@@ -83,9 +83,7 @@ OPT      ?= -O2 -g
 HARDEN   := $(if $(findstring _FORTIFY_SOURCE,$(CPPFLAGS) $(CFLAGS)),,\
             -D_FORTIFY_SOURCE=2) -fstack-protector-strong
 ifneq ($(SANITIZE),)
-# At -O1 with the thread sanitizer, gcc 12.2 miscompiles better_locked() in
-# lun/iscsi/iscsi_route.c: it drops one of two bit tests that are compared.
-OPT      := $(if $(findstring thread,$(SANITIZE)),-O2,-O1) -g -fno-omit-frame-pointer
+OPT      := -O1 -g -fno-omit-frame-pointer
 HARDEN   := -fsanitize=$(SANITIZE) -fno-sanitize-recover=undefined \
             $(if $(findstring thread,$(SANITIZE)),-include tests/lib/tsan.h)
 endif
@@ -132,7 +130,7 @@ pkg_libs = $(shell pkg-config --libs $(1))
 DEFINES  := -I. -D_GNU_SOURCE -DDETOUR_VERSION='"$(VERSION)"' $(PKG_CFLAGS) \
             $(if $(filter 1,$(ISCSI)),,-DDETOUR_ISCSI=0) \
             $(if $(RULES),-DDETOUR_RULES) $(CPPFLAGS)
-COMPILE  := $(CC) $(DEFINES) -std=gnu11 $(OPT) $(WARNINGS) $(HARDEN) -fPIC \
+COMPILE  := $(CC) $(DEFINES) -std=gnu23 $(OPT) $(WARNINGS) $(HARDEN) -fPIC \
             -pthread $(CFLAGS)
 LINK     := $(CC) -pthread -Wl,--as-needed $(if $(SANITIZE),\
             -fsanitize=$(SANITIZE),-Wl,-z,relro,-z,now) $(LDFLAGS)

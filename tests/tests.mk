@@ -70,26 +70,26 @@ $(BUILD)/tests/tools/steppedclock.so $(BUILD)/tests/tools/deadlock.so \
 $(BUILD)/tests/tools/lockdelays.so: \
 	  $(BUILD)/tests/tools/%.so: tests/tools/%.c
 	@mkdir -p $(@D)
-	$(call step,CC) $(CC) -D_GNU_SOURCE -std=gnu11 -O2 -g $(WARNINGS) -fPIC -pthread -shared \
+	$(call step,CC) $(CC) -D_GNU_SOURCE -std=gnu23 -O2 -g $(WARNINGS) -fPIC -pthread -shared \
 	  -o $@ $< -ldl
 
 # Runs in a plain nbdkit, so without a sanitizer.
 $(BUILD)/tests/vhost/nbdkit-vhost-plugin.so: $(wildcard tests/vhost/*.[ch]) \
 	  $(addprefix plugin/vhost/,vuser_message.c vuser_message.h)
 	@mkdir -p $(@D)
-	$(call step,CC) $(CC) $(DEFINES) -std=gnu11 -O2 -g $(WARNINGS) -fPIC -pthread \
+	$(call step,CC) $(CC) $(DEFINES) -std=gnu23 -O2 -g $(WARNINGS) -fPIC -pthread \
 	  -shared -o $@ $(filter %.c,$^)
 
 # Runs in a guest, so without a sanitizer.
 $(BUILD)/tests/tools/guestload: tests/tools/guestload.c
 	@mkdir -p $(@D)
-	$(call step,CC) $(CC) -D_GNU_SOURCE -std=gnu11 -O2 -g $(WARNINGS) -pthread -o $@ $<
+	$(call step,CC) $(CC) -D_GNU_SOURCE -std=gnu23 -O2 -g $(WARNINGS) -pthread -o $@ $<
 
 # Is a guest, of a PC.
 SMALL_VM  := $(if $(filter x86_64,$(shell uname -m)),$(BUILD)/tests/lab/small-vm)
 $(BUILD)/tests/lab/small-vm: tests/lab/machine/small-vm.c
 	@mkdir -p $(@D)
-	$(call step,CC) $(CC) -std=gnu11 -O2 $(WARNINGS) -m32 -mgeneral-regs-only -ffreestanding \
+	$(call step,CC) $(CC) -std=gnu23 -O2 $(WARNINGS) -m32 -mgeneral-regs-only -ffreestanding \
 	  -fno-pie -fno-stack-protector -nostdlib -static \
 	  -Wl,-Ttext-segment=0x100000 -o $@ $<
 
@@ -249,7 +249,7 @@ release-check:
 .PHONY: format lint shellcheck
 # What came after the first release; clang-tidy wants to see what the compiler does.
 lint:
-	@BUILD=$(BUILD) .ci/lint $(DEFINES) -std=gnu11
+	@BUILD=$(BUILD) .ci/lint $(DEFINES) -std=gnu23
 format:
 	clang-format -i $(foreach d,$(PARTS) tests,$(call below,$(d),*.[ch]))
 shellcheck:

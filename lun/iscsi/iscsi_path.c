@@ -469,15 +469,18 @@ serve(struct iscsi_path *p)
 /* ---- from session to session -------------------------------------------- */
 
 static void
-set_state_locked(struct iscsi_path *p, enum lun_path_state state,
-                 const char *error)
+set_state_locked(struct iscsi_path *p, enum lun_path_state state)
 {
     if (p->state != state)
         p->since_ms = clock_ms();
     if (p->state == LUN_PATH_GOOD && state == LUN_PATH_FAILED)
         recent_add(&p->failures, 1, p->since_ms);
     p->state = state;
-    snprintf(p->error, sizeof(p->error), "%s", error);
+    static_assert(sizeof(p->error) == sizeof(p->trouble));
+    if (state == LUN_PATH_FAILED)
+        memcpy(p->error, p->trouble, sizeof(p->error));
+    else
+        p->error[0] = '\0';
 }
 
 static void
@@ -522,7 +525,7 @@ become_good(struct iscsi_path *p, const struct iscsi_info *info)
         p->indirect = info->indirect;
         p->dropped[0] = '\0';
         p->renewing = false;
-        set_state_locked(p, LUN_PATH_GOOD, "");
+        set_state_locked(p, LUN_PATH_GOOD);
         iscsi_route_held_locked(l);
         pthread_cond_broadcast(&l->changed);
     }
@@ -558,7 +561,7 @@ become_failed(struct iscsi_path *p)
            (p->state != LUN_PATH_FAILED || strcmp(p->error, p->trouble) != 0);
     hand_over_locked(p);
     if (!renew)
-        set_state_locked(p, LUN_PATH_FAILED, p->trouble);
+        set_state_locked(p, LUN_PATH_FAILED);
     iscsi_route_path_lost_locked(p);
     good = iscsi_route_good_locked(l);
     fenced = l->registration != before;

@@ -17,7 +17,7 @@ write() {
     cp "lun/late.$1" "lun/early.$1"
     cp "lun/late.$1" "build/made.$1"
 }
-lint() { .ci/lint -I. -std=gnu11; }
+lint() { .ci/lint -I. -std=gnu23; }
 
 write c <<'END'
 unsigned long
@@ -60,7 +60,7 @@ check "without findings it succeeds" lint
 
 printf 'rm -r $%d\n' 1 >>lun/late.sh
 mkdir bin && ln -s "$(command -v bash)" /usr/bin/{awk,cat,dirname,find,grep,nproc,sort,xargs} bin
-without_linters() { PATH=$PWD/bin .ci/lint -I. -std=gnu11; }
+without_linters() { PATH=$PWD/bin .ci/lint -I. -std=gnu23; }
 check "nor does it fail for a linter that is not here" without_linters
 is "but says so" "$(without_linters | grep -c 'no .* here: .* files are not looked at')" 3
 
