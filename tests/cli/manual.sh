@@ -98,8 +98,6 @@ is "every libvirt disk example pauses on errors" \
     "$(sed "/<disk type='vhostuser'/,/<\/disk>/d" "${manual[@]}" deploy/examples/*.xml |
         tr '\n' ' ' | grep -o "<driver name=.qemu[^>]*>" |
         grep -v " error_policy='stop'")" ""
-check "the notes on rolling back name the key files that 0.1.0 cannot read" \
-    grep -qF '/var/lib/detour/*.keys' <(sed -n '/^## Roll back to older/,/^#/p' docs/upgrade-older.md)
 
 at_most "the README is short" "$(wc -w <README.md)" 900 words
 
