@@ -43,7 +43,7 @@
 #include "plugin/privileges.h"
 #include "plugin/recorder.h"
 #include "plugin/route/router.h"
-#include "lun/state.h"
+#include "common/file/state.h"
 #include "plugin/front/selinux.h"
 #include "plugin/socket/socket.h"
 #include "plugin/ublk/ublk.h"

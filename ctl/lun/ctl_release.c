@@ -24,7 +24,7 @@
 #include "health/judge/judge.h"
 #include "ctl/lun/release.h"
 #include "lun/keys/epoch.h"
-#include "lun/keys/hostlock.h"
+#include "common/file/hostlock.h"
 #include "lun/keys/reserve_file.h"
 #include "lun/lun.h"
 #include "lun/error_text.h"

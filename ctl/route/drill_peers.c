@@ -15,7 +15,7 @@
 #include "common/link/query.h"
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
-#include "lun/keys/hostlock.h"
+#include "common/file/hostlock.h"
 
 #define LOCK_MS  200 /* the proxy holds the lock while it tests it */
 #define TRIES    3

@@ -2,7 +2,7 @@
 /* Writes that stopped plugins left in flight, from their state files.
  *
  * A plugin that exits removes its socket, so only STATEDIR/LUN.CLIENT
- * (lun/state.h) still names the hosts that may hold its writes.  The
+ * (common/file/state.h) still names the hosts that may hold its writes.  The
  * files are read without their lock, which a starting plugin needs. */
 #include "ctl/settled/ctl_stopped.h"
 
@@ -19,7 +19,7 @@
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
 #include "lun/paths/report.h"
-#include "lun/state.h"
+#include "common/file/state.h"
 
 #define REASON_MAX 500
 

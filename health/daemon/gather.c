@@ -24,7 +24,7 @@
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
 #include "health/judge/survey.h"
-#include "lun/keys/hostlock.h"
+#include "common/file/hostlock.h"
 
 #define SETUP_INTERVAL_MS 10000
 

@@ -23,7 +23,7 @@
 #include "lun/iscsi/iscsi_pr.h"
 #include "lun/keys/boot_mark.h"
 #include "lun/keys/epoch.h"
-#include "lun/keys/hostlock.h"
+#include "common/file/hostlock.h"
 #include "lun/keys/key.h"
 
 /* Keys of ours on the LUN or perhaps on it; graves are buried long before. */

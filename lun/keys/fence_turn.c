@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "lun/keys/hostlock.h"
+#include "common/file/hostlock.h"
 
 #define VERSION 1
 #define LOCK_MS 100

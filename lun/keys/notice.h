@@ -7,7 +7,7 @@
 #ifndef DETOUR_LUN_KEYS_NOTICE_H
 #define DETOUR_LUN_KEYS_NOTICE_H
 
-#include "lun/keys/hostlock.h"
+#include "common/file/hostlock.h"
 #include "lun/lun.h"
 
 enum notice {

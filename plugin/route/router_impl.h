@@ -34,7 +34,7 @@
 #include "plugin/route/peers/peers.h"
 #include "plugin/route/decide/protection.h"
 #include "plugin/route/router.h"
-#include "lun/state.h"
+#include "common/file/state.h"
 #include "plugin/route/decide/suspects.h"
 #include "common/link/tlsdir.h"
 

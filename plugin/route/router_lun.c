@@ -38,6 +38,7 @@ router_learn(struct router *r, const struct lun_status *st)
         want.block_size == 0)
         want.block_size = 512;
     if (want.size > 0) {
+        static_assert(sizeof r->state.id == sizeof want.id);
         snprintf(r->state.id, sizeof r->state.id, "%s", want.id);
         r->state.size = want.size;
         r->state.block_size = want.block_size;

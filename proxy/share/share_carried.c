@@ -18,7 +18,7 @@
 #include "common/file/shared.h"
 #include "lun/keys/key.h"
 #include "lun/keys/notice.h"
-#include "lun/state.h"
+#include "common/file/state.h"
 #include "proxy/share/share_impl.h"
 
 /* A client that has outlived such a write by this long has dealt with it. */

@@ -8,7 +8,7 @@
 #include "lun/keys/epoch.h"
 #include "lun/keys/key.h"
 #include "common/file/slots.h"
-#include "lun/state.h"
+#include "common/file/state.h"
 #include "tests/fuzz/fuzz.h"
 
 #define KEYS_MAX 64

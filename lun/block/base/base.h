@@ -23,7 +23,7 @@
 #include "lun/block/base/locks.h"
 #include "lun/block/base/path_set.h"
 #include "lun/disk/device.h"
-#include "lun/keys/hostlock.h"
+#include "common/file/hostlock.h"
 
 struct block;
 

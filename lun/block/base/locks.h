@@ -4,7 +4,7 @@
  *   the process lock  a process waits for its predecessor of the same name
  *   the host lock     shared by all that may write; a new key needs it exclusively
  *
- * Both are files (lun/keys/hostlock.h), which a process holds for as long as it
+ * Both are files (common/file/hostlock.h), which a process holds for as long as it
  * has a thread.  But a write in a ring can outlast all threads, and keeps only
  * one thing open: the file description through which it was sent.  So each lock
  * has a twin, a record lock on one byte of device.write_fd, and a ring writes
@@ -19,7 +19,7 @@
 #include <pthread.h>
 
 #include "lun/disk/device.h"
-#include "lun/keys/hostlock.h"
+#include "common/file/hostlock.h"
 
 struct block;
 

@@ -14,7 +14,7 @@
 #ifndef DETOUR_LUN_BLOCK_PAUSE_H
 #define DETOUR_LUN_BLOCK_PAUSE_H
 
-#include "lun/keys/hostlock.h"
+#include "common/file/hostlock.h"
 
 /* pause_open - the file, for pause_stops; until hostlock_close.  rundir may be NULL.
  * pause_begin - the same, and announce a pause of the disk's SCSI host until then. */

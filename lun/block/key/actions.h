@@ -6,7 +6,7 @@
 #include "common/link/rival.h"
 #include "lun/block/machine/machine.h"
 #include "lun/keys/fence.h"
-#include "lun/keys/hostlock.h"
+#include "common/file/hostlock.h"
 
 struct block;
 

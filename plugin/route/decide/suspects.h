@@ -32,7 +32,7 @@
 #include "common/config/config.h"
 #include "lun/lun.h"
 #include "plugin/route/decide/route.h"
-#include "lun/state.h"
+#include "common/file/state.h"
 
 /* In place of a peer's index: a host that is no longer a peer for this LUN. */
 #define SUSPECT_STRAY (-2)

@@ -22,7 +22,7 @@
 #include "common/link/link.h"
 #include "lun/lun.h"
 #include "plugin/route/decide/route.h"
-#include "lun/state.h"
+#include "common/file/state.h"
 
 struct peers;
 struct session;

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "ctl/settled/ctl_stopped.h"
-#include "lun/state.h"
+#include "common/file/state.h"
 
 static char dir[32], path[PATH_MAX];
 

@@ -5,7 +5,7 @@
 #include "health/judge/judge.h"
 #include "health/judge/survey.h"
 #include "health/judge/units.h"
-#include "lun/keys/hostlock.h"
+#include "common/file/hostlock.h"
 #include "tests/unit/lun/lun_fixture.h"
 
 #define MISSING    "/dev/detour-missing"

@@ -29,7 +29,7 @@
 #include "lun/flushes.h"
 #include "lun/keys/key.h"
 #include "plugin/route/router.h"
-#include "lun/state.h"
+#include "common/file/state.h"
 #define PATIENCE_MS 10000
 #include "tests/unit/eventually.h"
 #include "tests/unit/plugin/route/gate/gate_enter.h"

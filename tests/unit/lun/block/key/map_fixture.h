@@ -15,7 +15,7 @@
 #include "lun/disk/device.h"
 #include "lun/disk/kept.h"
 #include "lun/keys/epoch.h"
-#include "lun/keys/hostlock.h"
+#include "common/file/hostlock.h"
 #include "lun/keys/key.h"
 #include "lun/keys/witness.h"
 #include "tests/unit/lun/block/fake_pr.h"

@@ -2,7 +2,7 @@
 /* JSON in the slots of a file (common/file/slots.h).  One of them is good whatever
  * happens, so that a file without a good one is damaged: what was under way
  * must not be forgotten. */
-#include "lun/state.h"
+#include "common/file/state.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -19,7 +19,7 @@
 #include "common/clock.h"
 #include "common/file/shared.h"
 #include "common/log.h"
-#include "lun/keys/hostlock.h"
+#include "common/file/hostlock.h"
 #include "common/file/slots.h"
 
 static const struct slots_kind kind = {"detour-state", 4096};

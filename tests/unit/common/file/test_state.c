@@ -23,7 +23,7 @@
 
 #include "common/clock.h"
 #include "common/file/slots.h"
-#include "lun/state.h"
+#include "common/file/state.h"
 #include "tests/unit/skip.h"
 
 #define SLOT 4096

@@ -1,17 +1,16 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* What a plugin leaves on disk for its successor: generation, where its
  * writes may still travel, and what the LUN looked like. */
-#ifndef DETOUR_LUN_STATE_H
-#define DETOUR_LUN_STATE_H
+#ifndef DETOUR_COMMON_FILE_STATE_H
+#define DETOUR_COMMON_FILE_STATE_H
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-#include "lun/lun.h"
-
 #define STATE_HOSTS_MAX 64
 #define STATE_NAME_MAX  128
+#define STATE_ID_MAX    128
 
 #define STATE_PROOFS_MAX 32
 
@@ -28,7 +27,7 @@ struct state {
     /* hosts whose proxies may hold writes of ours */
     char peers[STATE_HOSTS_MAX][STATE_NAME_MAX];
     size_t npeers;
-    char id[LUN_ID_MAX]; /* ""; not known yet */
+    char id[STATE_ID_MAX]; /* ""; not known yet */
     uint64_t size;       /* bytes; 0: not known yet */
     uint32_t block_size;
 

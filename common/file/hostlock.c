@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The locks of a host's processes for one LUN. */
-#include "lun/keys/hostlock.h"
+#include "common/file/hostlock.h"
 
 #include <errno.h>
 #include <fcntl.h>

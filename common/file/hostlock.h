@@ -2,8 +2,8 @@
 /* The locks of a host's processes for one LUN: one that all share, for its
  * registration, and one of each.  A write can outlast them:
  * lun/block/base/locks.h. */
-#ifndef DETOUR_LUN_HOSTLOCK_H
-#define DETOUR_LUN_HOSTLOCK_H
+#ifndef DETOUR_COMMON_FILE_HOSTLOCK_H
+#define DETOUR_COMMON_FILE_HOSTLOCK_H
 
 #include <stdbool.h>
 #include <stddef.h>
