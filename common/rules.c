@@ -35,7 +35,7 @@ static const char *const names[RULE_COUNT] = {
     [RULE_GONE_FENCE] = "gone-fence",
     [RULE_LEFT_BEHIND] = "left-behind",
     [RULE_PATH_FENCE] = "path-fence",
-    [RULE_TWIN_LOCKS] = "twin-locks",
+    [RULE_DEVICE_LOCKS] = "device-locks",
     [RULE_CARRIED] = "carried",
     [RULE_BOOTED_CLIENT] = "booted-client",
 };

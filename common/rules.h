@@ -77,8 +77,8 @@ enum rule {
     /* "path-fence": a write that dm-multipath may have repeated completes only
      * after the failed path is fenced */
     RULE_PATH_FENCE,
-    /* "twin-locks": a lock is free only if no write holds its twin on the device */
-    RULE_TWIN_LOCKS,
+    /* "device-locks": a lock is free only if no write holds it on the device */
+    RULE_DEVICE_LOCKS,
     /* "carried": on NVMe, a VM waits for the fence of a peer whose kernel has
      * failed a carried write */
     RULE_CARRIED,

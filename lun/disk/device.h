@@ -56,7 +56,7 @@ struct device {
 
     /* For lun/block/base/locks.h. */
     int write_fd; /* a second description, only for writes; or -1 */
-    atomic_bool has_twins;
+    atomic_bool has_locks;
     struct device *next;
 
     atomic_uint refs;

@@ -46,7 +46,7 @@ struct block {
     /* none without rundir */
     struct hostlock lock_of_host;    /* shared by the host's processes */
     struct hostlock lock_of_process; /* of those with our name */
-    struct block_locks locks;        /* their twins on the device */
+    struct block_locks locks;        /* their device locks */
     char *statedir;                  /* NULL with LUN_FENCE_DRAIN */
     bool wants_path_fence;
     struct job_group *jobs, *identity_jobs;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Takes the locks of a host's processes, and their twins on the device.
+/* Takes the locks of a host's processes: the files and the device locks.
  *
- * A twin is taken after its file and released before it.  So a twin that is held
- * while the file is free belongs to a write whose process has exited. */
+ * A device lock is taken after its file and released before it.  If it is held
+ * while the file is free, it belongs to a write whose process has exited. */
 #include "lun/block/base/locks.h"
 
 #include <errno.h>
@@ -18,7 +18,7 @@
 
 #define AGAIN_MS 20 /* between two tries of a lock */
 
-/* ---- the twins ----------------------------------------------------------- */
+/* ---- device locks -------------------------------------------------------- */
 
 /* Far beyond the bytes that QEMU and virtlockd lock.  Later releases must find the
  * same ones.  Hosts can share a file, and LUN sections a device. */
@@ -29,17 +29,17 @@ choose_bytes(struct block_locks *l, const struct lun_options *opt)
     uint64_t process = slots_sum(opt->process);
     uint64_t first = UINT64_C(1) << 62 | (lun % (1U << 28)) << 33;
 
-    l->bytes[BLOCK_TWIN_HOST] = (off_t)first;
-    l->bytes[BLOCK_TWIN_PROCESS] = (off_t)(first + 1 + process);
+    l->bytes[DEVICE_LOCK_HOST] = (off_t)first;
+    l->bytes[DEVICE_LOCK_PROCESS] = (off_t)(first + 1 + process);
 }
 
 /* Read locks, because this process may have several descriptions. */
 static void
 update_device_locked(const struct block_locks *l, struct device *d)
 {
-    bool complete = d->write_fd >= 0 && l->held[BLOCK_TWIN_PROCESS];
+    bool complete = d->write_fd >= 0 && l->held[DEVICE_LOCK_PROCESS];
 
-    for (size_t i = 0; i < BLOCK_TWINS && d->write_fd >= 0; i++) {
+    for (size_t i = 0; i < DEVICE_LOCKS && d->write_fd >= 0; i++) {
         struct flock byte = {.l_type = l->held[i] ? F_RDLCK : F_UNLCK,
                              .l_start = l->bytes[i],
                              .l_len = 1};
@@ -47,29 +47,29 @@ update_device_locked(const struct block_locks *l, struct device *d)
         if (fcntl(d->write_fd, F_OFD_SETLK, &byte) < 0)
             complete = false;
     }
-    d->has_twins = complete;
+    d->has_locks = complete;
 }
 
 static void
-set_twin(struct block_locks *l, enum block_twin twin, bool held)
+set_device_lock(struct block_locks *l, enum device_lock which, bool held)
 {
     SCOPED_LOCK(&l->lock);
-    if (l->held[twin] == held)
+    if (l->held[which] == held)
         return;
-    l->held[twin] = held;
+    l->held[which] = held;
     for (struct device *d = l->devices; d; d = d->next)
         update_device_locked(l, d);
 }
 
 /* This process must not hold it.  No answer is no evidence. */
 static bool
-twin_is_free_locked(const struct block_locks *l, enum block_twin twin)
+device_lock_is_free_locked(const struct block_locks *l, enum device_lock which)
 {
     for (const struct device *d = l->devices; d; d = d->next) {
         struct flock byte = {
-            .l_type = F_WRLCK, .l_start = l->bytes[twin], .l_len = 1};
+            .l_type = F_WRLCK, .l_start = l->bytes[which], .l_len = 1};
 
-        if (d->local_locks && rule_kept(RULE_TWIN_LOCKS) &&
+        if (d->local_locks && rule_kept(RULE_DEVICE_LOCKS) &&
             (fcntl(d->fd, F_OFD_GETLK, &byte) < 0 || byte.l_type != F_UNLCK))
             return false;
     }
@@ -126,27 +126,27 @@ block_write_fd(const struct block *b, const struct device *d)
 {
     if (!b->locks.used)
         return d->fd;
-    return d->has_twins ? d->write_fd : -1;
+    return d->has_locks ? d->write_fd : -1;
 }
 
 /* ---- the process lock ---------------------------------------------------- */
 
 /* errors:  -ETIMEDOUT the predecessor may have a write in the kernel */
 static int
-take_process_twin(struct block_locks *l)
+take_process_device_lock(struct block_locks *l)
 {
     pthread_mutex_lock(&l->lock);
     bool opened = l->devices != NULL;
-    bool is_free = l->held[BLOCK_TWIN_PROCESS] ||
+    bool is_free = l->held[DEVICE_LOCK_PROCESS] ||
                    !rule_kept(RULE_PREDECESSOR) ||
-                   twin_is_free_locked(l, BLOCK_TWIN_PROCESS);
+                   device_lock_is_free_locked(l, DEVICE_LOCK_PROCESS);
     bool unknown = !opened && l->expects_writes && !l->absent;
     pthread_mutex_unlock(&l->lock);
 
     if (!is_free || unknown)
         return -ETIMEDOUT;
     if (opened)
-        set_twin(l, BLOCK_TWIN_PROCESS, true);
+        set_device_lock(l, DEVICE_LOCK_PROCESS, true);
     return 0;
 }
 
@@ -169,7 +169,7 @@ block_succeed(struct block *b, uint64_t deadline_ms)
         int err = take_process_file(b);
 
         if (!err)
-            err = take_process_twin(&b->locks);
+            err = take_process_device_lock(&b->locks);
         if (!err)
             b->preceded = false;
         if (err != -ETIMEDOUT || clock_ms() >= deadline_ms)
@@ -185,7 +185,7 @@ block_host_shared(struct block *b, uint64_t deadline_ms)
 {
     int err = hostlock_shared(&b->lock_of_host, deadline_ms);
 
-    set_twin(&b->locks, BLOCK_TWIN_HOST, err == 0);
+    set_device_lock(&b->locks, DEVICE_LOCK_HOST, err == 0);
     return err;
 }
 
@@ -194,27 +194,27 @@ block_host_exclusive(struct block *b, uint64_t deadline_ms)
 {
     struct block_locks *l = &b->locks;
 
-    set_twin(l, BLOCK_TWIN_HOST, false);
+    set_device_lock(l, DEVICE_LOCK_HOST, false);
     for (;;) {
         int err = hostlock_exclusive(&b->lock_of_host, deadline_ms);
 
         if (err)
             return err;
-        if (LOCKED(&l->lock, twin_is_free_locked(l, BLOCK_TWIN_HOST)))
+        if (LOCKED(&l->lock, device_lock_is_free_locked(l, DEVICE_LOCK_HOST)))
             break;
         hostlock_drop(&b->lock_of_host);
         if (clock_ms() >= deadline_ms)
             return -ETIMEDOUT;
         usleep(AGAIN_MS * 1000);
     }
-    set_twin(l, BLOCK_TWIN_HOST, true);
+    set_device_lock(l, DEVICE_LOCK_HOST, true);
     return 0;
 }
 
 void
 block_host_drop(struct block *b)
 {
-    set_twin(&b->locks, BLOCK_TWIN_HOST, false);
+    set_device_lock(&b->locks, DEVICE_LOCK_HOST, false);
     hostlock_drop(&b->lock_of_host);
 }
 
@@ -257,7 +257,7 @@ void
 block_locks_drop(struct block *b)
 {
     block_host_drop(b);
-    set_twin(&b->locks, BLOCK_TWIN_PROCESS, false);
+    set_device_lock(&b->locks, DEVICE_LOCK_PROCESS, false);
     hostlock_drop(&b->lock_of_process);
 }
 

@@ -7,8 +7,8 @@
  * Both are files (common/file/hostlock.h), which a process holds for as long as it
  * has a thread.  But a write in a ring can outlast all threads, and keeps only
  * one thing open: the file description through which it was sent.  So each lock
- * has a twin, a record lock on one byte of device.write_fd, and a ring writes
- * only through that description.  A lock is free if its file and its twin are.
+ * also has a device lock, a record lock on one byte of device.write_fd, and a
+ * ring writes only through that description.  A lock is free if both parts are.
  * docs/internals/fencing.md has the argument.
  *
  * threads: any.  block_locks.lock is taken last.
@@ -23,21 +23,21 @@
 
 struct block;
 
-enum block_twin {
-    BLOCK_TWIN_HOST,
-    BLOCK_TWIN_PROCESS,
-    BLOCK_TWINS
+enum device_lock {
+    DEVICE_LOCK_HOST,
+    DEVICE_LOCK_PROCESS,
+    DEVICE_LOCKS
 };
 
 struct block_locks {
     /* fixed after block_locks_open */
     bool used;           /* there is a run directory */
     bool expects_writes; /* the predecessor has not stopped cleanly */
-    off_t bytes[BLOCK_TWINS];
+    off_t bytes[DEVICE_LOCKS];
 
     pthread_mutex_t lock;
     /* guarded by lock */
-    bool held[BLOCK_TWINS];
+    bool held[DEVICE_LOCKS];
     struct device *devices; /* references to all that may be in use */
     bool absent; /* Linux has no such device, and so no request for it */
 };
@@ -51,8 +51,8 @@ void block_locks_init(struct block *b);
 int block_locks_open(struct block *b, const struct lun_options *opt);
 void block_locks_fini(struct block *b);
 
-/* block_locks_open_device - device_open for b, with the twins that b holds.  May
- * block; no lock. */
+/* block_locks_open_device - device_open for b, with the device locks that b
+ * holds.  May block; no lock. */
 struct device *block_locks_open_device(struct block *b, bool readonly);
 
 /* block_locks_prune - close the devices that nobody else uses.  May block; no

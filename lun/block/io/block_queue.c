@@ -56,9 +56,9 @@ block_rings_in_order(void)
 #endif
 }
 
-/* The lock files are there for processes of 0.5.0 and earlier, which know no twins.
- * Before Linux 7.4, the table keeps them until the ring's last request has
- * completed: io_ring_ctx_free() in io_uring/io_uring.c. */
+/* Before Linux 7.4, the table keeps the lock files until the ring's last request
+ * has completed: io_ring_ctx_free() in io_uring/io_uring.c.  Unlike the device
+ * locks, they also hold back a successor that opens another device node. */
 int
 block_ring_register(const struct block *b, struct io_uring *ring)
 {

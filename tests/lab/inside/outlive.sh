@@ -83,8 +83,8 @@ restarted() {
         eventually post plugin-a-vm /return "{}"
 }
 
-programs twin-locks
-expect_corrupt "a restarted proxy's predecessor has a hung write" twin-locks restarted
+programs device-locks
+expect_corrupt "a restarted proxy's predecessor has a hung write" device-locks restarted
 programs ""
 expect_clean "a restarted proxy's predecessor has a hung write" restarted
 lab_end
