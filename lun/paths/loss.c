@@ -28,28 +28,62 @@ patience_ms(const struct loss_sample *s)
     return MAX(LOSS_MS, s->grace_ms);
 }
 
+/* The wait counts against the request only while every path completes commands,
+ * and while the host gives the array no slow work of its own. */
+static bool
+wait_is_unexplained(const struct loss *l, const struct loss_sample *s,
+                    uint64_t now_ms)
+{
+    bool paths_work = now_ms < s->life.worked_ms + 2 * (uint64_t)l->timeout_ms;
+
+    return paths_work && !s->slow_work;
+}
+
+/* A later command can also pass one that waits in a full queue, or that Linux
+ * has repeated after a change of paths.  Neither is a sign of a loss. */
+static bool
+is_overtaken(const struct loss_sample *s)
+{
+    bool later_completed = s->life.worked_ms > s->oldest_ms + LATER_MS;
+    bool was_queued = s->backlog || s->life.crowded_ms >= s->oldest_ms;
+    bool was_repeated = s->changed_ms >= s->oldest_ms;
+
+    return later_completed && !was_queued && !was_repeated;
+}
+
+static bool
+has_waited_too_long(const struct loss *l, const struct loss_sample *s)
+{
+    return l->unexplained_ms >= patience_ms(s);
+}
+
+/* Behind a backlog the reads wait too, which a failover does end. */
+static bool
+only_writes_hang(const struct loss *l, const struct loss_sample *s)
+{
+    bool reads_wait = s->op == LUN_READ || l->read_was_late || s->backlog;
+    bool later_write_completed =
+        s->life.writes.done_ms > s->oldest_ms + LATER_MS;
+
+    return !reads_wait && !later_write_completed;
+}
+
 void
 loss_step(struct loss *l, const struct loss_sample *s, uint64_t now_ms)
 {
-    uint64_t later_ms = s->oldest_ms + LATER_MS;
-    bool paths_work = now_ms < s->life.worked_ms + 2 * (uint64_t)l->timeout_ms;
-
     if (s->oldest_ms != l->oldest_ms)
         *l = (struct loss){.timeout_ms = l->timeout_ms,
                            .oldest_ms = s->oldest_ms,
                            .sampled_ms = now_ms};
     if (!s->oldest_ms || s->op == LUN_FLUSH)
         return;
-    if (paths_work && !s->slow_work)
+    if (wait_is_unexplained(l, s, now_ms))
         l->unexplained_ms += now_ms - l->sampled_ms;
     l->sampled_ms = now_ms;
     l->unexplained_ms =
         MIN(l->unexplained_ms, now_ms - MIN(explained_ms(s, now_ms), now_ms));
     l->read_was_late |= s->read_is_late;
-    l->overtaken = s->life.worked_ms > later_ms && !s->backlog &&
-                   MAX(s->life.crowded_ms, s->changed_ms) < s->oldest_ms;
-    l->lost |= l->unexplained_ms >= patience_ms(s);
-    /* Behind a backlog the reads wait too, which a failover does end. */
-    l->only_writes = l->lost && s->op != LUN_READ && !l->read_was_late &&
-                     s->life.writes.done_ms <= later_ms && !s->backlog;
+    l->overtaken = is_overtaken(s);
+    l->lost |= has_waited_too_long(l, s);
+    l->only_writes = l->lost && only_writes_hang(l, s);
 }
