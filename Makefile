@@ -229,9 +229,6 @@ $(DEVICE): $(BUILD)/device/main.o $(BUILD)/libdevice.a $(BUILD)/libcommon.a
 $(KEEPER): $(BUILD)/plugin/vhost/detour-keeper.o $(BUILD)/libplugin.a $(BUILD)/libcommon.a
 	$(call step,LD) $(LINK) -o $@ $^
 
-# The status page becomes part of it.
-$(BUILD)/health/daemon/page.o: health/daemon/page.html
-
 $(BUILD)/man/%: %.pod $(BUILD)/flags
 	@mkdir -p $(@D)
 	$(call step,POD) pod2man --section=$(subst .,,$(suffix $*)) --name=$(basename $*) \

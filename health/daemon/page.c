@@ -13,15 +13,10 @@
 #include "health/judge/fields.h"
 #include "health/judge/names.h"
 
-/* page.html lies in the program; the assembler puts it there. */
-__asm__(".pushsection .rodata\n"
-        ".balign 2\n" /* s390x can address only even symbols */
-        ".global detour_page_begin\n"
-        "detour_page_begin:\n"
-        ".incbin \"health/daemon/page.html\"\n"
-        ".byte 0\n"
-        ".popsection\n");
-extern const char detour_page_begin[] __attribute__((visibility("hidden")));
+static const unsigned char page_bytes[] = {
+#embed "page.html" suffix(, 0)
+};
+static const char *const page_html = (const char *)page_bytes;
 
 #define MARK "@CONTENT@"
 /* More would push the matrix off the first screen. */
@@ -495,9 +490,9 @@ write_content(FILE *f, const json_t *cluster, const json_t *history)
 void
 page_write(FILE *f, const json_t *cluster, const json_t *history)
 {
-    const char *middle = strstr(detour_page_begin, MARK);
+    const char *middle = strstr(page_html, MARK);
 
-    fwrite(detour_page_begin, 1, (size_t)(middle - detour_page_begin), f);
+    fwrite(page_html, 1, (size_t)(middle - page_html), f);
     write_content(f, cluster, history);
     fputs(middle + strlen(MARK), f);
 }
@@ -508,7 +503,7 @@ page_write(FILE *f, const json_t *cluster, const json_t *history)
 static int
 hash_of(const char *begin, const char *end, gnutls_datum_t *base64)
 {
-    const char *from = strstr(detour_page_begin, begin) + strlen(begin);
+    const char *from = strstr(page_html, begin) + strlen(begin);
     unsigned char digest[32];
     const gnutls_datum_t raw = {digest, sizeof digest};
 
