@@ -3,6 +3,7 @@
 #include "common/config/config_text.h"
 
 #include <errno.h>
+#include <iconv.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -32,58 +33,34 @@ read_all(int fd, uint8_t *bytes, size_t *len)
 
 /* ---- UTF-16 -------------------------------------------------------------- */
 
-/* Which byte of a pair is the high one: 0 or 1; -1: it is not UTF-16.  Without
- * a mark its first character, which is ASCII in every valid file, tells. */
-static int
-high_byte(const uint8_t *b, size_t len)
+/* returns: the name of its byte order for iconv, or nullptr if it is not UTF-16.
+ * Without a mark the first character tells, which is ASCII in every valid file. */
+static const char *
+utf16_encoding(const uint8_t *b, size_t len)
 {
     if (len < 2)
-        return -1;
+        return nullptr;
     if ((b[0] == 0xFE && b[1] == 0xFF) || (b[0] == 0 && b[1] != 0))
-        return 0;
+        return "UTF-16BE";
     if ((b[0] == 0xFF && b[1] == 0xFE) || (b[0] != 0 && b[1] == 0))
-        return 1;
-    return -1;
+        return "UTF-16LE";
+    return nullptr;
 }
 
-static size_t
-put_utf8(char *to, uint32_t c)
-{
-    static const uint8_t lead[] = {0x00, 0xC0, 0xE0, 0xF0};
-    size_t following = c < 0x80 ? 0 : c < 0x800 ? 1 : c < 0x10000 ? 2 : 3;
-
-    for (size_t i = following; i > 0; i--, c >>= 6)
-        to[i] = (char)(0x80 | (c & 0x3F));
-    to[0] = (char)(lead[following] | c);
-    return following + 1;
-}
-
-/* RFC 2781, 2.2.  Returns the length, or -EILSEQ. */
+/* returns: the length of to, which has room for GROWTH(len); or -errno */
 static int
-from_utf16(const uint8_t *b, size_t len, int high, char *to)
+to_utf8(const char *encoding, char *from, size_t len, char *to)
 {
-    size_t n = 0;
+    iconv_t converter = iconv_open("UTF-8", encoding);
+    size_t room = GROWTH(len);
+    char *end = to;
+    size_t converted;
 
-    if (len % 2)
-        return -EILSEQ;
-    for (size_t i = 0; i < len; i += 2) {
-        uint32_t c =
-            (uint32_t)b[i + (size_t)high] << 8 | b[i + 1 - (size_t)high];
-
-        if (c >= 0xD800 && c < 0xDC00 && i + 3 < len) {
-            uint32_t low = (uint32_t)b[i + 2 + (size_t)high] << 8 |
-                           b[i + 3 - (size_t)high];
-
-            if (low < 0xDC00 || low > 0xDFFF)
-                return -EILSEQ;
-            c = 0x10000 + ((c - 0xD800) << 10) + (low - 0xDC00);
-            i += 2;
-        } else if (c >= 0xD800 && c < 0xE000) {
-            return -EILSEQ;
-        }
-        n += put_utf8(to + n, c);
-    }
-    return (int)n;
+    if (converter == (iconv_t)-1)
+        return -errno;
+    converted = iconv(converter, &from, &len, &end, &room);
+    iconv_close(converter);
+    return converted == (size_t)-1 ? -EILSEQ : (int)(end - to);
 }
 
 /* ---- marks, line ends, blanks -------------------------------------------- */
@@ -118,13 +95,13 @@ config_text_read(int fd, char **text, size_t *len)
 {
     uint8_t *bytes = malloc(CONFIG_TEXT_MAX + 2);
     int r = bytes ? read_all(fd, bytes, len) : -ENOMEM;
-    int high = r == 0 ? high_byte(bytes, *len) : -1;
+    const char *encoding = r == 0 ? utf16_encoding(bytes, *len) : nullptr;
 
     *text = NULL;
-    if (high >= 0) {
+    if (encoding) {
         char *wide = malloc(GROWTH(*len) + 1);
 
-        r = wide ? from_utf16(bytes, *len, high, wide) : -ENOMEM;
+        r = wide ? to_utf8(encoding, (char *)bytes, *len, wide) : -ENOMEM;
         explicit_bzero(bytes, *len); /* it may be a secret */
         free(bytes);
         bytes = (uint8_t *)wide;
