@@ -9,9 +9,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Two files, both locked or none: rundir is where hosts of older versions look,
- * and may be emptied by somebody; then whoever starts afterwards would not meet
- * those who hold what was there.  A descriptor of -1 is left out. */
+/* Two files, both locked or none: rundir may be emptied, and a process that starts
+ * afterwards would not meet the holders of the old file there.  A descriptor of -1
+ * is left out. */
 struct hostlock {
     int fds[2]; /* in rundir, in statedir */
 };

@@ -28,7 +28,7 @@ struct state {
     char peers[STATE_HOSTS_MAX][STATE_NAME_MAX];
     size_t npeers;
     char id[STATE_ID_MAX]; /* ""; not known yet */
-    uint64_t size;       /* bytes; 0: not known yet */
+    uint64_t size;         /* bytes; 0: not known yet */
     uint32_t block_size;
 
     /* Not in files of the first release, which passes over them. */

@@ -18,7 +18,7 @@
 
 #define VERSION 2
 
-/* In the host's byte order.  Version 1 has only the key, and never clears it. */
+/* In the host's byte order.  Every version begins with the key. */
 struct stored {
     uint64_t key;
     uint32_t version, pid;
@@ -61,7 +61,7 @@ writer_doubt_add(struct writer_doubt *d, const struct ledger *g, uint64_t key)
         d->newest = key;
 }
 
-/* After a rollback, the file still names the last process that kept a mark. */
+/* The file still names the last process that could write its mark. */
 static bool
 has_unmarked_holder(int fd, pid_t marker)
 {
@@ -81,7 +81,7 @@ collect(const char *path, const struct ledger *g, struct writer_doubt *d)
         return;
     }
     s = load(fd);
-    if (s.key && (s.version == VERSION || (g->ordered && s.key == g->used)))
+    if (s.key)
         writer_doubt_add(d, g, s.key);
     d->unmarked |= has_unmarked_holder(fd, (pid_t)s.pid);
 }

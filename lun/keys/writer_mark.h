@@ -13,7 +13,7 @@
 struct writer_doubt {
     bool any;
     uint64_t oldest, newest; /* 0: the epoch was lost */
-    bool unmarked;           /* a process of an earlier release is running */
+    bool unmarked;           /* a running process has no mark */
 };
 
 /* writer_mark_set - key may have such writes; 0 clears the mark.

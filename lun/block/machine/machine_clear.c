@@ -35,20 +35,13 @@ all_disks_are_logged_in(const struct key_machine *m)
     return key_table_has_logins(&m->table, &all);
 }
 
-static bool
-earlier_release_was_aborting(const struct key_machine *m)
-{
-    return m->record.begun && !ledger_is_over(&m->ledger, m->record.begun);
-}
-
 /* May an abort have taken key, or an older one, from a path, and not have ended? */
 static bool
 has_unfinished_abort(const struct key_machine *m, uint64_t key)
 {
     const struct key_carriers *c = &m->record.carriers;
 
-    return earlier_release_was_aborting(m) ||
-           (c->key == key && c->paths.n == 0);
+    return m->record.unreadable || (c->key == key && c->paths.n == 0);
 }
 
 /* NVMe has one registration for all paths, so a host can do no more there. */
@@ -58,7 +51,7 @@ key_paths_are_logged_in(const struct key_machine *m, const struct key_step *s,
 {
     if (s->r->nvme || !key)
         return all_disks_are_logged_in(m);
-    if (earlier_release_was_aborting(m))
+    if (m->record.unreadable)
         return false;
     return (ledger_has_paths_of(&m->ledger, key) &&
             key_table_has_logins(&m->table, &m->ledger.paths)) ||

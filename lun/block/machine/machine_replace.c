@@ -19,7 +19,7 @@ key_replace_by(struct key_machine *m, enum key_kind kind, uint64_t old)
     key_enter(m, KEY_REGISTERING);
 }
 
-/* An earlier release keeps its doubts to itself. */
+/* A process without a mark keeps its doubts to itself. */
 static bool
 knows_all_doubts(const struct key_machine *m, const struct key_step *s)
 {

@@ -8,17 +8,15 @@
 #define VERSION  2
 #define COMPLETE UINT64_MAX
 
-/* In the host's byte order.  Version 1 ends before its version, or earlier.
- * Processes that know only version 1 rewrite their fields in place.  Only earlier
- * releases use done, registered and late_ms. */
+/* In the host's byte order.  Processes of 0.6.0 share the file, so the unused
+ * fields keep their space. */
 struct stored {
-    uint64_t begun, done;
+    uint64_t unused_head[2];
     uint64_t key;
     uint64_t progress; /* only with COMPLETE are paths the carriers of key */
     struct block_slaves paths;
     uint64_t version;
-    struct key_carriers registered;
-    uint64_t late_ms;
+    uint8_t unused_tail[sizeof(struct key_carriers) + sizeof(uint64_t)];
 };
 
 _Static_assert(LUN_PATH_MAX == 32 && SYSFS_NAME_MAX == 64, "the file's layout");
@@ -39,11 +37,10 @@ key_record_load(int fd)
     struct stored s = {0};
     struct key_record r = {0};
 
-    if (pread(fd, &s, sizeof s, 0) < 0)
+    if (pread(fd, &s, sizeof s, 0) <= 0)
         return r;
-    if (s.version > VERSION)
-        return (struct key_record){.begun = UINT64_MAX};
-    r.begun = s.begun;
+    if (s.version != VERSION)
+        return (struct key_record){.unreadable = true};
     r.carriers.key = s.key;
     if (s.progress == COMPLETE)
         r.carriers.paths = checked(s.paths);
@@ -55,8 +52,6 @@ key_record_save(int fd, const struct key_record *r)
 {
     struct stored s = {0};
 
-    if (pread(fd, &s, sizeof s, 0) < 0)
-        return -errno;
     s.key = r->carriers.key;
     s.progress = r->carriers.paths.n > 0 ? COMPLETE : 0;
     s.paths = r->carriers.paths;

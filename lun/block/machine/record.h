@@ -11,16 +11,14 @@
 
 /* A missing key does not show whether its abort has completed.  This does. */
 struct key_record {
-    /* The new key of an earlier release whose fence of the old key has not
-     * completed; or 0.  It is only read. */
-    uint64_t begun;
+    /* The file has another version, and may hide a fence that has not completed. */
+    bool unreadable;
 
     /* A key without any path: a fence of single paths has not completed. */
     struct key_carriers carriers;
 };
 
-/* key_record_load - an empty file or no file (fd -1) gives an empty record.  One
- * of an unknown version reports a fence that has not completed. */
+/* key_record_load - an empty file or no file (fd -1) gives an empty record. */
 struct key_record key_record_load(int fd);
 
 /* key_record_save - errors: -errno. */

@@ -345,7 +345,7 @@ test_damaged_ledger_is_no_evidence(void **state)
 }
 
 static void
-test_ledger_says_nothing_of_a_key_made_after_a_rollback(void **state)
+test_ledger_says_nothing_of_a_key_that_it_has_not_drawn(void **state)
 {
 
     (void)state;
@@ -370,7 +370,7 @@ test_old_key_of_a_dead_path_is_removed_without_an_abort(void **state)
 }
 
 static void
-test_host_promises_nothing_while_an_earlier_release_runs(void **state)
+test_host_promises_nothing_while_a_process_has_no_mark(void **state)
 {
     struct lun *l = beside_another_host();
     struct hostlock old;
@@ -446,9 +446,9 @@ main(void)
         test(test_boot_with_all_paths_of_the_ledger_takes_no_reset),
         test(test_another_path_under_the_old_name_is_no_evidence),
         test(test_damaged_ledger_is_no_evidence),
-        test(test_ledger_says_nothing_of_a_key_made_after_a_rollback),
+        test(test_ledger_says_nothing_of_a_key_that_it_has_not_drawn),
         test(test_old_key_of_a_dead_path_is_removed_without_an_abort),
-        test(test_host_promises_nothing_while_an_earlier_release_runs),
+        test(test_host_promises_nothing_while_a_process_has_no_mark),
         test(test_receipt_lasts_until_its_host_has_a_key_again),
         test(test_reservation_counts_as_seen_before_the_host_has_a_key),
     };

@@ -228,10 +228,11 @@ test_no_order_of_events_undoes_a_fence_or_reuses_a_key(void **state)
 
 /* ---- the record ---------------------------------------------------------- */
 
-struct version_1 {
-    uint64_t begun, done, key, until_ms;
+struct stored {
+    uint64_t unused, unused_too, key, progress;
     size_t n;
     char working[32][64];
+    uint64_t version;
 };
 
 static int
@@ -244,37 +245,37 @@ file_with(const void *data, size_t len)
 }
 
 static void
-test_record_of_version_1_is_read_and_stays_readable(void **state)
+test_record_keeps_the_layout_of_version_2(void **state)
 {
-    static const struct version_1 old = {1, 2, 3, UINT64_MAX, 1, {"sda"}};
+    static const struct stored old = {0, 0, 3, UINT64_MAX, 1, {"sda"}, 2};
     int fd = file_with(&old, sizeof old);
     struct key_record r = key_record_load(fd);
-    struct version_1 again;
+    struct stored again;
 
     (void)state;
+    assert_false(r.unreadable);
+    assert_int_equal(r.carriers.key, 3);
     assert_string_equal(r.carriers.paths.names[0], "sda");
-    assert_int_equal(ftruncate(fd, 16), 0);
+    assert_int_equal(ftruncate(fd, 0), 0);
+    assert_false(key_record_load(fd).unreadable);
     assert_int_equal(key_record_save(fd, &r), 0);
     assert_int_equal(pread(fd, &again, sizeof again, 0), sizeof again);
     assert_memory_equal(&again, &old, sizeof old);
-    assert_int_equal(ftruncate(fd, 16), 0);
-    assert_int_equal(key_record_load(fd).begun, 1);
     close(fd);
 }
 
 static void
-test_record_of_a_later_version_proves_no_fence(void **state)
+test_record_of_another_version_proves_no_fence(void **state)
 {
-    static const struct {
-        struct version_1 fields;
-        uint64_t version;
-    } later = {{0, 2, 3, UINT64_MAX, 1, {"sda"}}, 3};
-    int fd = file_with(&later, sizeof later);
-    struct key_record r = key_record_load(fd);
-
     (void)state;
-    assert_true(r.begun && !r.carriers.key);
-    close(fd);
+    for (uint64_t version = 0; version <= 3; version += 3) {
+        const struct stored other = {0, 2, 3, UINT64_MAX, 1, {"sda"}, version};
+        int fd = file_with(&other, sizeof other);
+        struct key_record r = key_record_load(fd);
+
+        assert_true(r.unreadable && !r.carriers.key);
+        close(fd);
+    }
 }
 
 int
@@ -283,8 +284,8 @@ main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(
             test_no_order_of_events_undoes_a_fence_or_reuses_a_key),
-        cmocka_unit_test(test_record_of_version_1_is_read_and_stays_readable),
-        cmocka_unit_test(test_record_of_a_later_version_proves_no_fence),
+        cmocka_unit_test(test_record_keeps_the_layout_of_version_2),
+        cmocka_unit_test(test_record_of_another_version_proves_no_fence),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
