@@ -165,8 +165,8 @@ explain_failure(struct ctl_call *c, const struct exchange *x, CURLcode code)
         snprintf(c->error, sizeof c->error, "no answer within %.3g s",
                  (double)timeout_ms(c) / 1000);
     else if (code == CURLE_WRITE_ERROR)
-        snprintf(c->error, sizeof c->error, "the response exceeds %zu MiB",
-                 x->max_bytes >> 20);
+        snprintf(c->error, sizeof c->error, "the response exceeds %.3g MiB",
+                 (double)x->max_bytes / (1 << 20));
     else if (!c->address && code == CURLE_COULDNT_CONNECT &&
              os_error == ECONNREFUSED)
         snprintf(c->error, sizeof c->error,

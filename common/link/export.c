@@ -570,7 +570,7 @@ static const char *const causes[] = {
     [EXPORT_REFUSES] = "refused",       [EXPORT_STALLED] = "stalled",
     [EXPORT_RECOVERING] = "recovering", [EXPORT_NO_PATHS] = "no_paths",
     [EXPORT_FENCING] = "fencing",       [EXPORT_STALE] = "stale",
-    [EXPORT_UNFENCED] = "unfenced",
+    [EXPORT_UNFENCED] = "unfenced",     [EXPORT_DRAINING] = "draining",
 };
 
 const char *
@@ -598,52 +598,15 @@ usable_generation(struct span s)
     return !s.at || digits_parse(s.at, s.len, INT64_MAX / 2, &n) ? 0 : n;
 }
 
-/* The phrases of released proxies.  They never change. */
-static struct export_refusal
-parse_untagged(const char *message)
-{
-    static const struct {
-        const char *phrase;
-        enum export_cause cause;
-    } phrases[] = {
-        {" is older than ", EXPORT_STALE},
-        {"not serving: stalled", EXPORT_STALLED},
-        {": not registered", EXPORT_RECOVERING},
-        {": fenced by another host", EXPORT_RECOVERING},
-        {": registering: ", EXPORT_RECOVERING},
-        {": registration lost", EXPORT_RECOVERING},
-        {": registered anew", EXPORT_RECOVERING},
-        {"no path", EXPORT_NO_PATHS},
-        {"no command", EXPORT_NO_PATHS},
-        {"probe", EXPORT_NO_PATHS},
-        {"with a path error", EXPORT_NO_PATHS},
-        {"has not responded yet", EXPORT_NO_PATHS},
-    };
-    struct export_refusal r = {.text = message};
-
-    for (size_t i = 0; i < sizeof phrases / sizeof *phrases; i++) {
-        const char *at = strstr(message, phrases[i].phrase);
-
-        if (!at)
-            continue;
-        at += strlen(phrases[i].phrase);
-        r.cause = phrases[i].cause;
-        if (r.cause == EXPORT_STALE)
-            r.newest = usable_generation((struct span){at, strlen(at)});
-        break;
-    }
-    return r;
-}
-
 struct export_refusal
 export_refusal_parse(const char *message)
 {
     const char *end = strstr(message, "] ");
-    struct export_refusal r = {0};
+    struct export_refusal r = {.text = message};
     struct span value, name;
 
     if (message[0] != '[' || !end)
-        return parse_untagged(message);
+        return r;
     value = (struct span){message + 1, (size_t)(end - message - 1)};
     name = cut(&value, '=');
     for (size_t i = 0; i < sizeof causes / sizeof *causes; i++)

@@ -165,6 +165,7 @@ enum export_cause {
     EXPORT_NO_PATHS,   /* its own paths do not work */
     EXPORT_FENCING,    /* its fence has timed out, and may still complete */
     EXPORT_UNFENCED, /* its fence has failed, and no LUN RESET can replace it */
+    EXPORT_DRAINING, /* an administrator has drained it */
     EXPORT_STALE,    /* it has seen a higher generation of this client */
 };
 
@@ -179,8 +180,8 @@ struct export_refusal {
 void export_refusal_format(const struct export_refusal *r, char *buf,
                            size_t size);
 
-/* export_refusal_parse - the reverse.  The message of an older proxy has no
- * cause, and is judged by that release's phrases.
+/* export_refusal_parse - the reverse.  A message without a cause, or with an
+ * unknown one, is EXPORT_REFUSES.
  *
  * owns:    the result's text points into message */
 struct export_refusal export_refusal_parse(const char *message);

@@ -164,22 +164,6 @@ make_summary(struct answer *a, const struct view *v)
     json_body(a, status);
 }
 
-/* A released detourctl reads at most 4 MiB.  Only the page needs these. */
-static void
-drop_incidents(json_t *cluster)
-{
-    JSON_EACH(host, json_object_get(cluster, "hosts")) {
-        const json_t *answer = json_object_get(host, "answer");
-        json_t *copy;
-
-        if (!field_true(answer, "summary"))
-            continue;
-        copy = json_copy((json_t *)answer);
-        json_object_del(copy, "incidents");
-        json_object_set_new(host, "answer", copy);
-    }
-}
-
 static void
 make_cluster(struct answer *a, const struct view *v)
 {
@@ -191,7 +175,6 @@ make_cluster(struct answer *a, const struct view *v)
         all = json_pack("{s:s}", "error", why);
     } else if (status) {
         all = documents_cluster(v->p, status, v->now);
-        drop_incidents(all);
     }
     json_body(a, all);
 }

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/file/device_record.h"
@@ -290,16 +291,15 @@ not_its_word(const struct gather *g, const char *host, const json_t *reply)
     return field_is(reply, "host", host) ? NULL : "answered as another host";
 }
 
-/* An older release ignores the request for a summary. */
-static void
-shorten(struct ctl_call *c, size_t bytes)
+/* The host's share of what detourctl accepts as /cluster. */
+static size_t
+answer_limit(const struct config *c)
 {
-    if (bytes > SUMMARY_CLUSTER_BYTES / c->config->nhosts)
-        c->reply = summary_of(c->reply);
+    return MIN(CTL_REPLY_MAX, CTL_LARGE_REPLY_MAX / c->nhosts);
 }
 
 /* Most answers are replaced before anybody needs them.  So one that begins as
- * that host's /status does is kept as text, unless it must be shortened. */
+ * that host's /status does is kept as text, unless it is large. */
 static bool
 keep_unread(struct ctl_call *c, const char *text, size_t bytes)
 {
@@ -357,7 +357,7 @@ hosts_round(struct gather *g, struct ctl_call *calls)
             .config = g->config,
             .path = "/status?summary",
             .timeout_ms = PICTURE_HOST_TIMEOUT_MS,
-            .parsed = shorten,
+            .max_bytes = answer_limit(g->config),
             .defer = keep_unread,
             .opaque = g,
         };

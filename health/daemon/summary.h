@@ -11,22 +11,22 @@
 
 #include "health/judge/picture.h"
 
-/* All hosts' whole /status documents together stay within this, so that a
- * released detourctl, which accepts 4 MiB, can read /cluster. */
+/* All hosts' whole /status documents together stay within this.  Each host
+ * keeps them, and sends them on as /cluster. */
 #define SUMMARY_CLUSTER_BYTES (2u << 20)
 
 /* summary_needed - would this host's /status exceed its share of that?  An
  * estimate from the numbers of hosts, LUNs and processes. */
 bool summary_needed(const struct picture *p);
 
-/* summary_of - a /status, of any release, with "summary": true and
+/* summary_of - a /status with "summary": true and
  *
  *   - of each process only name, answers, lun and, in answer, which LUNs it has
  *     and where its vhost-user disk is
  *   - of checks only those of detour-health itself
  *   - no outlook and no devices; causes has their faults
  *
- * detourctl release, of every release, needs no more than this.
+ * detourctl release needs no more than this.
  *
  * errors:  NULL: out of memory, or status is NULL
  * owns:    takes status

@@ -288,15 +288,10 @@ judge_is_stuck(const json_t *plugin)
            field_number(verdict, "since_s", 0) * 1000 >= JUDGE_STUCK_MS;
 }
 
-/* An older plugin reports only the ages of queued and sent requests. */
 double
 judge_stall_ms(const json_t *plugin)
 {
-    const json_t *q = json_object_get(plugin, "queue");
-
-    return field_number(q, "stall_ms",
-                        MAX(field_number(q, "oldest_held_ms", 0),
-                            field_number(q, "oldest_inflight_ms", 0)));
+    return field_number(json_object_get(plugin, "queue"), "stall_ms", 0);
 }
 
 static enum level

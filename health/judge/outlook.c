@@ -5,7 +5,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/link/export.h"
 #include "health/judge/compare.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
@@ -93,16 +92,11 @@ struct peers {
     const json_t *blocked; /* the first of the rest */
 };
 
-/* An older plugin reports no cause, only the peer's message. */
 static bool
 reports_paths_down(const json_t *peer)
 {
-    const char *cause = field_text(peer, "cause");
-
-    if (!*cause)
-        cause = export_cause_name(
-            export_refusal_parse(field_text(peer, "reason")).cause);
-    return strcmp(cause, "no_paths") == 0 || strcmp(cause, "stalled") == 0;
+    return field_is(peer, "cause", "no_paths") ||
+           field_is(peer, "cause", "stalled");
 }
 
 static struct peers
@@ -277,16 +271,16 @@ restore_peers(const json_t *plugin)
                : "Restore the peers' paths. On each peer, run: detourctl paths";
 }
 
-/* A drain has no cause of its own, but all releases word it alike. */
 static json_t *
 undrain_advice(const json_t *plugin)
 {
-    JSON_EACH(peer, json_object_get(plugin, "peers"))
-        if (strstr(field_text(peer, "reason"), ": draining"))
-            return json_sprintf(
-                "If %s can serve, run there: detourctl undrain. ",
-                field_text(peer, "host"));
-    return json_string("");
+    const json_t *peer =
+        field_find(json_object_get(plugin, "peers"), "cause", "draining");
+
+    if (!peer)
+        return json_string("");
+    return json_sprintf("If %s can serve, run there: detourctl undrain. ",
+                        field_text(peer, "host"));
 }
 
 /* Why no peer serves this plugin. */
@@ -340,16 +334,16 @@ expiry(const json_t *plugins)
                 "The redirect ends by itself in ", ". ");
 }
 
-/* An older plugin has no "wait".  If it is null, the route holds nothing up, and
- * requests wait only for other requests. */
+/* Without a wait, the route holds nothing up, and requests wait only for other
+ * requests. */
 static const char *
 where_to_look(const json_t *wait, const char *compared)
 {
-    if (json_is_null(wait))
+    if (!json_is_object(wait))
         return "Requests wait behind slower ones, such as large trims or "
                "zeroes. If this lasts, check the array's load: detourctl "
                "status --long";
-    if (!wait || field_is(wait, "name", "old-writes"))
+    if (field_is(wait, "name", "old-writes"))
         return "Look for hosts that must be fenced first: detourctl status "
                "--long";
     if (field_true(wait, "safety"))
@@ -368,10 +362,8 @@ add_wait(json_t *to, const json_t *route)
     json_object_set_new(
         to, "look",
         json_string(where_to_look(wait, field_text(to, "compared"))));
-    if (*detail || !wait)
-        json_object_set_new(
-            to, "reason",
-            json_sprintf(": %s", *name ? detail : field_text(route, "reason")));
+    if (*detail)
+        json_object_set_new(to, "reason", json_sprintf(": %s", detail));
     if (*name)
         json_object_set_new(to, "wait",
                             json_sprintf(" Waiting for %s (%s), until %s.",

@@ -273,7 +273,7 @@ hear_peer(struct router *r, struct news *n)
     /* A new key may need the very PREEMPT that the array refuses.  The peer has
      * given its fence up, and the old key has no write to be fenced. */
     if (r->drill.fences && r->suspects.n == 0 && e == -EACCES &&
-        refusal.cause == EXPORT_REFUSES)
+        (refusal.cause == EXPORT_REFUSES || refusal.cause == EXPORT_DRAINING))
         lun_note_fence(r->lun, LUN_FENCE_WITHDRAWN);
     if (refusal.cause == EXPORT_UNFENCED) /* it is asked again at once */
         n->ev.unanswered = router_fence_failed(r, r->route.peer);

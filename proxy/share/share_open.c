@@ -5,9 +5,6 @@
  * deadline.  The share's lock is given up while the device is touched or
  * another session is waited for; what was true before is then looked at
  * again (the last step).
- *
- * Released plugins search the refusals for the phrases in common/link/export.c,
- * so those texts must stay as they are.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -77,7 +74,8 @@ check_locked(struct share *s, const char *id, bool fenced,
     if (s->open)
         lun_get_status(s->lun, st);
     if (s->drain)
-        return refuse(why, NBD_REP_ERR_UNKNOWN, "%s: draining", name);
+        return because(why, EXPORT_DRAINING,
+                       refuse(why, NBD_REP_ERR_UNKNOWN, "%s: draining", name));
     if (st->known && id[0] && strcmp(st->id, id) != 0)
         return refuse(why, NBD_REP_ERR_INVALID,
                       "%s: another LUN: here it is %s, not %s", name, st->id,

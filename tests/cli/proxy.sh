@@ -278,7 +278,7 @@ at_most "the descriptors of a connection" $(($(descriptors) - before)) \
     descriptors
 check "drain" post proxy-a /drain '{"lun": "disk"}'
 check "the session ends" eventually grep -q "ended: ESHUTDOWN" "$LAB_DIR/held"
-go_refused "a session on a draining LUN" "unknown: \[refused=early\] disk: draining" disk
+go_refused "a session on a draining LUN" "unknown: \[draining=early\] disk: draining" disk
 check "it is drained" eventually state_is disk drained
 is "the others are not" "$(state_of private)" serving
 check "undrain" post proxy-a /undrain '{"lun": "disk"}'

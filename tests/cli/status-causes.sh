@@ -102,7 +102,7 @@ is "programs get a finding for each LUN" "$(jq '[.findings[] |
 
 # ---- other causes stay apart -------------------------------------------------
 
-change plugin-vm9-a '.route.phase = "queueing" | .queue.oldest_held_ms = 9000'
+change plugin-vm9-a '.route.phase = "queueing" | .queue += {oldest_held_ms: 9000, stall_ms: 9000}'
 kill_it h1 plugin-vm20-a
 kill_it h1 plugin-vm21-a
 causes "stalled I/O and dead plugins come first" \

@@ -67,6 +67,7 @@ plugin() {
  "latency": [{"route": "local", "operation": "write", "bytes": 4096,
               "sum_us": 700, "count": 3, "buckets": [[100, 1], [250, 3]]}],
  "queue": {"held": 2, "oldest_held_ms": ${6:-0}, "inflight": 3,
+           "stall_ms": $((${6:-0} > 4 ? ${6:-0} : 4)),
            "oldest_inflight_ms": 4, "longest_stall_ms": 20, "answered": 7},
  "peers": [{"host": "h2", "state": "${PEER_STATE:-ready}", "reason": "",
             "load": 1, "serving": false,

@@ -328,15 +328,12 @@ test_export_newest_generation_is_read_from_a_refusal(void **state)
         uint64_t newest;
     } cases[] = {
         {"[stale=1797574447] any words", 1797574447},
-        {"generation 7 is older than 1797574447", 1797574447},
+        {"generation 7 is older than 1797574447", 0},
         {"[refused] 7 is older than 9", 0},
         {"[stale] any words", 0},
         {"[stale=18446744073709551615] any words", 0},
-        {"disk: draining", 0},
-        {"1 is older than ", 0},
-        {"1 is older than -2", 0},
-        {"1 is older than 2 or so", 0},
-        {"generation 7 is older than 18446744073709551615", 0},
+        {"[stale=-2] any words", 0},
+        {"[stale=2 or so] any words", 0},
     };
 
     (void)state;
@@ -360,30 +357,6 @@ test_export_cause_does_not_depend_on_the_text(void **state)
     }
     assert_int_equal(export_refusal_parse("[future=1] d: not registered").cause,
                      EXPORT_REFUSES);
-}
-
-static void
-test_export_cause_of_an_older_proxy_is_in_its_phrases(void **state)
-{
-    static const struct export_refusal cases[] = {
-        {EXPORT_STALLED, 0, "d: not serving: stalled: no command completes",
-         false},
-        {EXPORT_RECOVERING, 0, "d: not registered", false},
-        {EXPORT_RECOVERING, 0,
-         "d: not serving: closing: fenced by another host", false},
-        {EXPORT_RECOVERING, 0, "d: not serving: registering: paths are good",
-         false},
-        {EXPORT_RECOVERING, 0, "d: not serving: waiting: registration lost",
-         false},
-        {EXPORT_RECOVERING, 0, "d: registered anew meanwhile", false},
-        {EXPORT_NO_PATHS, 0, "d: not serving: waiting: no path is up", false},
-        {EXPORT_REFUSES, 0, "d: draining", false},
-    };
-
-    (void)state;
-    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
-        assert_int_equal(export_refusal_parse(cases[i].text).cause,
-                         cases[i].cause);
 }
 
 /* QEMU refuses an export of another one, and libnbd believes no size then. */
@@ -482,7 +455,6 @@ main(void)
         cmocka_unit_test(test_export_info_tells_whole_keys_or_none),
         cmocka_unit_test(test_export_newest_generation_is_read_from_a_refusal),
         cmocka_unit_test(test_export_cause_does_not_depend_on_the_text),
-        cmocka_unit_test(test_export_cause_of_an_older_proxy_is_in_its_phrases),
         cmocka_unit_test(test_export_preferred_size_is_a_power_of_two),
         cmocka_unit_test(test_export_info_passes_over_unknown_words),
         cmocka_unit_test(test_export_info_of_others_is_refused),

@@ -111,7 +111,7 @@ heard(const char *name, unsigned age_ms, const char *text)
     "{'phase': 'local', 'reason': 'start', 'since_s': 5, 'changes': 3,"        \
     " 'redirected_s': 12.5, 'entered': [{'phase': 'local', 'cause': 'home',"   \
     "  'count': 3}]}"
-#define QUIET  "{'held': 0, 'oldest_held_ms': 0, 'oldest_inflight_ms': 4}"
+#define QUIET  "{'held': 0, 'stall_ms': 4, 'oldest_inflight_ms': 4}"
 #define PLUGIN PLUGIN_OF(LOCAL, QUIET, LUN_STATUS)
 
 #define PROXY_OF(state)                                                        \

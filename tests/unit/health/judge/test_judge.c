@@ -133,12 +133,6 @@ test_judge_queue(void **state)
         {"{'stall_ms': 5000}", "warn"},
         {"{'stall_ms': 29999}", "warn"},
         {"{'stall_ms': 30000}", "fail"},
-        /* an older plugin */
-        {"{'held': 9, 'oldest_held_ms': 4999}", "pass"},
-        {"{'held': 1, 'oldest_held_ms': 5000}", "warn"},
-        {"{'held': 1, 'oldest_held_ms': 30000}", "fail"},
-        {"{'held': 0, 'oldest_inflight_ms': 5000}", "warn"},
-        {"{'held': 0, 'oldest_inflight_ms': 30000}", "fail"},
     };
 
     (void)state;

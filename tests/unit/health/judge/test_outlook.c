@@ -14,8 +14,7 @@
     "'lun_status': {'verdict': {'state': 'lost', 'reason': 'no path left'}}"
 #define GOOD  "'lun_status': {'verdict': {'state': 'good', 'reason': ''}}"
 #define READY "'peers': [{'host': 'b', 'state': 'ready'}]"
-#define BLIND                                                                  \
-    "{'host': 'b', 'state': 'not ready', 'reason': 'not serving: no path'}"
+#define BLIND "{'host': 'b', 'state': 'not ready', 'cause': 'no_paths'}"
 #define PROMPT                                                                 \
     "The peers are prompt, so check this host: its cables, optics and switch " \
     "ports, the SAN's MTU, iscsid, multipathd and its own load."
@@ -42,23 +41,23 @@ static void
 test_outlook_of_vms_that_wait(void **state)
 {
     (void)state;
-    expect("'route': {'phase': 'opening'}, 'queue': {'oldest_held_ms': 19600}, "
+    expect("'route': {'phase': 'opening'}, 'queue': {'stall_ms': 19600}, "
            "'peers': [" BLIND "], " LOST,
            "All paths down for vmstore on every host. I/O is stalled (20 s). "
            "Check the array and the SAN switches, and that no two hosts have "
            "the same initiator name.");
-    expect("'route': {'phase': 'queueing'}, 'peers': [{'host': 'b', 'reason': "
-           "'not serving: a request failed with a path error'}], " LOST,
+    expect("'route': {'phase': 'queueing'}, 'peers': [{'host': 'b', 'cause': "
+           "'stalled'}], " LOST,
            "All paths down for vmstore on every host. I/O is stalled. "
            "Check the array and the SAN switches, and that no two hosts have "
            "the same initiator name.");
-    expect("'route': {'phase': 'queueing'}, 'queue': {'oldest_held_ms': 1500}, "
+    expect("'route': {'phase': 'queueing'}, 'queue': {'stall_ms': 1500}, "
            "'peers': [" BLIND ", " GONE "], " LOST,
            "All paths down for vmstore, and no peer has taken over (c: not "
            "connected). I/O is stalled (1.5 s). Restore this host's paths "
            "(detourctl paths) or a peer (detourctl peers).");
     expect("'route': {'phase': 'queueing'}, 'peers': [" GONE ", {'host': 'b', "
-           "'cause': 'refused', 'reason': 'vmstore: draining'}], " LOST,
+           "'cause': 'draining', 'reason': 'any words'}], " LOST,
            "All paths down for vmstore, and no peer has taken over (c: not "
            "connected). I/O is stalled. If b can serve, run there: detourctl "
            "undrain. Restore this host's paths (detourctl paths) or a peer "
@@ -68,16 +67,18 @@ test_outlook_of_vms_that_wait(void **state)
            "file'}]}",
            "Cannot open vmstore (/dev/x: No such file). I/O is stalled. "
            "Correct device in detour.conf, or bring the device online.");
-    expect("'route': {'phase': 'queueing', 'reason': 'starting'}, " GOOD,
+    expect("'route': {'phase': 'queueing', 'wait': {'name': 'old-writes', "
+           "'for': 'b', 'until': 'fenced', 'detail': 'starting'}}, " GOOD,
            "I/O to vmstore is stalled although local paths work: starting. "
+           "Waiting for b (old-writes), until fenced. "
            "Look for hosts that must be fenced first: detourctl status --long");
     expect("'route': {'phase': 'local', 'reason': 'failback', 'wait': null}, "
-           "'queue': {'oldest_held_ms': 9000}, " GOOD,
+           "'queue': {'stall_ms': 9000}, " GOOD,
            "I/O to vmstore is stalled (9.0 s) although local paths work. "
            "Requests wait behind slower ones, such as large trims or zeroes. "
            "If this lasts, check the array's load: detourctl status --long");
     expect("'route': {'phase': 'local'}, 'queue': {'oldest_inflight_ms': "
-           "35000}, " READY ", " GOOD,
+           "35000, 'stall_ms': 35000}, " READY ", " GOOD,
            "I/O to vmstore does not complete (35 s). " PROMPT
            " To use a peer meanwhile: detourctl redirect vmstore");
 }
