@@ -8,6 +8,7 @@
 #include "ctl/base/ctl_print.h"
 #include "common/control/ctl_client.h"
 #include "health/daemon/overview.h"
+#include "health/daemon/overview_causes.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
 #include "health/judge/names.h"
@@ -133,39 +134,29 @@ print_matrix(FILE *f, const json_t *hosts, const json_t *rows)
 static void
 print_silent_hosts(FILE *f, const json_t *hosts)
 {
-    bool any = false;
-
-    JSON_EACH(host, hosts) {
-        if (field_true(host, "answers"))
-            continue;
-        fprintf(f, "host %s: %s\n", field_text(host, "host"),
-                field_has(host, "error") ? field_text(host, "error")
-                                         : "no recent response");
-        any = true;
-    }
-    if (any)
-        fprintf(f, "    Check the host's power, network and detour-health. If "
-                   "it is powered off, run detourctl gone HOST before you "
-                   "restart its VMs by hand.\n");
+    JSON_EACH(host, hosts)
+        if (!field_true(host, "answers"))
+            fprintf(f, "host %s: %s\n", field_text(host, "host"),
+                    field_has(host, "error") ? field_text(host, "error")
+                                             : "no recent response");
 }
 
-/* Hosts that do not respond have their own line, with the error. */
 static void
 print_causes(FILE *f, const json_t *cluster)
 {
-    json_auto_t *groups = overview_causes(cluster);
+    json_auto_t *causes = overview_causes(cluster);
     char names[NAMES_TEXT_MAX];
 
-    JSON_EACH(group, groups) {
-        const json_t *cause = json_object_get(group, "cause");
-
-        if (field_is(cause, "status", "unknown"))
-            continue;
+    JSON_EACH(cause, causes) {
         fprintf(f, "%s: %s: %s\n", ctl_colour(field_text(cause, "status")),
-                names_print(json_object_get(group, "hosts"), names),
+                names_print(json_object_get(cause, "hosts"), names),
                 field_text(cause, "text"));
-        if (*field_text(cause, "advice"))
-            fprintf(f, "    %s\n", field_text(cause, "advice"));
+        JSON_EACH(step, json_object_get(cause, "steps")) {
+            fputs("    ", f);
+            if (*names_print(json_object_get(step, "hosts"), names))
+                fprintf(f, "On %s: ", names);
+            fprintf(f, "%s\n", field_text(step, "advice"));
+        }
     }
 }
 

@@ -1,72 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The cluster on one screen: the causes of all hosts, and a folded matrix. */
+/* The cluster on one screen: a folded matrix of LUNs and hosts. */
 #include "health/daemon/overview.h"
 
 #include <stdlib.h>
 
 #include "health/judge/fields.h"
 #include "health/judge/names.h"
-
-#define HOST_CAUSES_MAX 50
-
-/* ---- causes -------------------------------------------------------------- */
-
-static void
-add_cause(json_t *groups, json_t *cause, const char *host)
-{
-    char key[1000];
-
-    names_key(field_text(cause, "text"), "", key, sizeof key);
-    if (!json_object_get(groups, key))
-        json_object_set_new(groups, key,
-                            json_pack("{s:O, s:[]}", "cause", cause, "hosts"));
-    names_add(json_object_get(json_object_get(groups, key), "hosts"), host);
-}
-
-static void
-add_host(json_t *groups, const json_t *host)
-{
-    const json_t *causes =
-        json_object_get(json_object_get(host, "answer"), "causes");
-    const char *name = field_text(host, "host");
-    json_auto_t *silent = NULL;
-
-    if (field_true(host, "answers")) {
-        for (size_t i = 0; i < json_array_size(causes) && i < HOST_CAUSES_MAX;
-             i++)
-            add_cause(groups, json_array_get(causes, i), name);
-        return;
-    }
-    silent = json_pack("{s:s, s:s, s:s}", "status", "unknown", "text",
-                       "No response from detour-health.", "advice",
-                       "Check the host, the network and the service. If the "
-                       "host is dead, power it off, and run this before you "
-                       "restart its VMs by hand: detourctl gone HOST");
-    add_cause(groups, silent, name);
-}
-
-json_t *
-overview_causes(const json_t *cluster)
-{
-    const json_t *hosts = json_object_get(cluster, "hosts");
-    json_auto_t *groups = json_object();
-    json_t *all = json_array(), *one;
-    size_t failures = 0;
-    const char *key;
-
-    add_host(groups, field_find(hosts, "host", field_text(cluster, "host")));
-    JSON_EACH(host, hosts)
-        add_host(groups, host);
-    json_object_foreach(groups, key, one) {
-        if (field_is(json_object_get(one, "cause"), "status", "fail"))
-            json_array_insert(all, failures++, one);
-        else
-            json_array_append(all, one);
-    }
-    return all;
-}
-
-/* ---- the matrix ---------------------------------------------------------- */
 
 static json_t *
 cell_at(const json_t *lun, const json_t *host)

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The cluster on one screen: the causes of all hosts, and a folded matrix.
+/* The cluster on one screen: a folded matrix of LUNs and hosts.
  *
  * Both functions take a documents_cluster, in which any value may be of any
- * type.  They return a new reference; without memory, parts are missing. */
+ * type.  Without memory, parts of the result are missing. */
 #ifndef DETOUR_HEALTH_OVERVIEW_H
 #define DETOUR_HEALTH_OVERVIEW_H
 
@@ -12,11 +12,6 @@
 #define OVERVIEW_ROWS    8
 #define OVERVIEW_COLUMNS 6
 
-/* overview_causes - [{"cause": one of causes(), "hosts": names}], failures
- * first, then this host's first.  A cause that several hosts report appears
- * once, and so do the hosts that do not answer. */
-json_t *overview_causes(const json_t *cluster);
-
 /* overview_carried - the hosts whose I/O passes through host, an entry of hosts,
  * by its own word or by theirs.
  *
@@ -25,7 +20,7 @@ json_t *overview_causes(const json_t *cluster);
 const char *overview_carried(const json_t *cluster, const json_t *host,
                              char *text);
 
-/* overview_matrix - LUNs by hosts:
+/* overview_matrix - LUNs by hosts, as a new object:
  *
  *   {"columns": [{"names", "members": entries of hosts}],
  *    "rows": [{"names", "members": entries of luns, "cells": one per column}]}

@@ -8,6 +8,7 @@
 
 #include "health/daemon/markup.h"
 #include "health/daemon/overview.h"
+#include "health/daemon/page_causes.h"
 #include "health/daemon/page_paths.h"
 #include "health/daemon/page_timeline.h"
 #include "health/judge/fields.h"
@@ -19,8 +20,6 @@ static const unsigned char page_bytes[] = {
 static const char *const page_html = (const char *)page_bytes;
 
 #define MARK "@CONTENT@"
-/* More would push the matrix off the first screen. */
-#define CAUSES_SHOWN 3
 /* Of more peers, only those that are not ready are listed. */
 #define PEERS_SHOWN 6
 
@@ -74,11 +73,11 @@ write_cell(FILE *f, const json_t *column, const json_t *cell)
     const char *class =
         field_is(first, "state", "unknown") ? "unknown" : markup_level(cell);
     bool single = field_number(cell, "count", 0) == 1;
-    char states[NAMES_TEXT_MAX];
+    char states[NAMES_TEXT_MAX], hosts[NAMES_TEXT_MAX];
 
     names_print(json_object_get(cell, "states"), states);
-    markup(f, "<td data-host=\"");
-    write_names(f, column, "names");
+    names_print(json_object_get(column, "names"), hosts);
+    markup(f, "<td data-host=\"%s", hosts);
     if (!*states ||
         (strcmp(states, "off") == 0 && field_is(cell, "status", "pass"))) {
         markup(f, "\" class=\"quiet\">%s</td>",
@@ -90,8 +89,11 @@ write_cell(FILE *f, const json_t *column, const json_t *cell)
     if (single && field_has(first, "since_s"))
         tell(f, first, " <small>for {since_s}</small>");
     if (single && strcmp(class, "pass") && *field_text(first, "reason")) {
-        markup(f, "<br><small class=\"text\">%s</small>",
-               field_text(first, "reason"));
+        char reason[600];
+
+        names_this_host(field_text(first, "reason"), hosts, reason,
+                        sizeof reason);
+        markup(f, "<br><small class=\"text\">%s</small>", reason);
     } else if (json_array_size(json_object_get(cell, "peers")) > 0) {
         markup(f, " <small>through ");
         write_names(f, cell, "peers");
@@ -159,64 +161,6 @@ write_matrix(FILE *f, const json_t *cluster)
         markup(f, "</tr>\n");
     }
     markup(f, "</table></div>\n");
-}
-
-/* ---- what is wrong ----------------------------------------------------- */
-
-/* Advice ends in a command if it has one. */
-static void
-write_advice(FILE *f, const char *advice)
-{
-    const char *command = strstr(advice, ": detourctl ");
-    char before[500];
-
-    field_print(before, sizeof before, "%.*s",
-                command ? (int)(command - advice) + 1 : (int)sizeof before,
-                advice);
-    markup(f, "<p><strong>Next step:</strong> %s", before);
-    if (command) {
-        size_t len = strcspn(command + 2, "(");
-
-        field_print(before, sizeof before, "%.*s", (int)len, command + 2);
-        markup(f, " <code>%s</code>%s", before, command + 2 + len);
-    }
-    markup(f, "</p>");
-}
-
-static void
-write_cause(FILE *f, const json_t *group)
-{
-    const json_t *cause = json_object_get(group, "cause");
-
-    markup(f, "<section class=\"outlook %s\"><h2>%s ", markup_level(cause),
-           markup_sign(markup_level(cause)));
-    write_names(f, group, "hosts");
-    markup(f, ": %s</h2>", field_text(cause, "text"));
-    if (*field_text(cause, "advice"))
-        write_advice(f, field_text(cause, "advice"));
-    if (json_array_size(json_object_get(cause, "about")) > 1 &&
-        json_array_size(json_object_get(group, "hosts")) == 1) {
-        markup(f, "<p>Affected: ");
-        write_names(f, cause, "about");
-        markup(f, "</p>");
-    }
-    markup(f, "</section>\n");
-}
-
-static void
-write_causes(FILE *f, const json_t *cluster)
-{
-    json_auto_t *causes = overview_causes(cluster);
-    size_t n = json_array_size(causes);
-
-    JSON_EACH(one, causes) {
-        if (one_i == CAUSES_SHOWN)
-            fprintf(f, "<details id=\"causes\"><summary>%zu more</summary>\n",
-                    n - one_i);
-        write_cause(f, one);
-    }
-    if (n > CAUSES_SHOWN)
-        markup(f, "</details>\n");
 }
 
 /* ---- curves ------------------------------------------------------------ */
@@ -423,7 +367,7 @@ write_proxy(FILE *f, const json_t *process, const json_t *checks)
     markup_mark(f, draining ? "warn" : "pass",
                 draining ? "draining" : "running");
     tell(f, answer,
-         "</summary>\n<p>serves this host's LUNs to its peers; connections: "
+         "</summary>\n<p>serves the LUNs to its peers; connections: "
          "{connections}</p>\n<table>\n");
     JSON_EACH(share, json_object_get(answer, "luns"))
         write_share(f, share, checks);
@@ -456,9 +400,9 @@ write_processes(FILE *f, const json_t *status, const json_t *history)
 {
     const json_t *checks = json_object_get(status, "checks");
 
-    fprintf(f,
-            "<details id=\"processes\"><summary>Processes on this host "
-            "(%zu)</summary>\n<div class=\"cards\">\n",
+    markup(f, "<details id=\"processes\"><summary>Processes on host %s",
+           field_text(status, "host"));
+    fprintf(f, " (%zu)</summary>\n<div class=\"cards\">\n",
             json_array_size(json_object_get(status, "processes")));
     JSON_EACH(p, json_object_get(status, "processes"))
         write_process(f, p, checks, history);
@@ -479,7 +423,7 @@ write_content(FILE *f, const json_t *cluster, const json_t *history)
     markup(f, "<small>cluster %s, detour %s, as of %s</small></header>\n",
            field_text(cluster, "cluster"), field_text(status, "version"),
            field_text(cluster, "time"));
-    write_causes(f, cluster);
+    page_causes_write(f, cluster);
     if (json_array_size(json_object_get(cluster, "luns")) > 0)
         write_matrix(f, cluster);
     page_timeline_write(f, cluster);

@@ -113,7 +113,8 @@ page_paths_write(FILE *f, const json_t *status)
     }
     if (json_object_size(luns) == 0)
         return;
-    fputs("<h2>Paths of this host</h2>\n<div class=\"paths\"><table>\n", f);
+    markup(f, "<h2>Paths of host %s</h2>\n<div class=\"paths\"><table>\n",
+           field_text(status, "host"));
     write_luns(f, luns, false, &written);
     write_luns(f, luns, true, &written);
     fprintf(f, "</table>%s</div>\n", written > LUNS_SHOWN ? "</details>" : "");

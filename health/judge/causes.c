@@ -20,7 +20,7 @@ struct grouping {
     struct effect effects[OUTLOOK_FINE];
     json_t *kinds;  /* process name: its outlook_kind, unless that is fine */
     json_t *down;   /* LUN with all paths down: true if an effect reports it */
-    json_t *groups; /* key: {"check": the first, "about": names} */
+    json_t *groups; /* key: {"check": the first, "about": names, "reasons"} */
     bool failed;    /* out of memory */
 };
 
@@ -124,6 +124,17 @@ subject(const json_t *check)
     return field_text(check, is_about_lun(check) ? "lun" : "source");
 }
 
+/* Its reason, in words that fit the other subjects of a group too. */
+static json_t *
+general_reason(const json_t *check)
+{
+    char reason[400];
+
+    names_mask(field_text(check, "reason"), subject(check),
+               is_about_lun(check) ? "LUN" : "NAME", reason, sizeof reason);
+    return json_string(reason);
+}
+
 static void
 add_check(struct grouping *g, json_t *check)
 {
@@ -140,6 +151,8 @@ add_check(struct grouping *g, json_t *check)
                     json_pack("{s:O, s:[]}", "check", check, "about")));
     group = json_object_get(g->groups, key);
     note(g, names_add(json_object_get(group, "about"), subject(check)));
+    note(g, json_array_append_new(field_list(group, "reasons"),
+                                  general_reason(check)));
 }
 
 /* ---- messages ------------------------------------------------------------ */
@@ -212,7 +225,6 @@ group_message(const json_t *group)
     const json_t *check = json_object_get(group, "check");
     json_t *about = json_object_get(group, "about");
     const char *name = json_array_size(about) > 1 ? subject(check) : "";
-    const char *mask = is_about_lun(check) ? "LUN" : "NAME";
     char what[NAMES_TEXT_MAX], reason[400];
     struct outlook_words w;
 
@@ -222,7 +234,10 @@ group_message(const json_t *group)
         names_print(about, what);
     else
         names_count(about, is_about_lun(check) ? "LUNs" : "processes", what);
-    names_mask(field_text(check, "reason"), name, mask, reason, sizeof reason);
+    if (*name)
+        names_ranges(json_object_get(group, "reasons"), reason, sizeof reason);
+    else
+        field_print(reason, sizeof reason, "%s", field_text(check, "reason"));
     names_advise(field_text(check, "advice"), name, w.advice, sizeof w.advice);
     field_print(w.text, sizeof w.text, "%s%s: %s%s", title(check), what, reason,
                 *reason && reason[strlen(reason) - 1] == '.' ? "" : ".");

@@ -66,20 +66,33 @@ judge_events_process(struct bench *b, const char *lun, const json_t *answer)
     check_restarts(b, lun, json_object_get(answer, "restarts"));
 }
 
+static bool
+has_stable_path(const json_t *paths)
+{
+    JSON_EACH(path, paths)
+        if (field_is(path, "state", "good") &&
+            field_number(json_object_get(path, "failures"), "hour", 0) <
+                JUDGE_EVENTS_RECUR)
+            return true;
+    return false;
+}
+
 /* One cable has another disk for each LUN.  The reason names none, so that the
  * LUNs share one cause. */
 void
 judge_events_paths(struct bench *b, const char *lun, const json_t *status)
 {
+    const json_t *paths = json_object_get(status, "paths");
     char advice[400];
 
-    JSON_EACH(path, json_object_get(status, "paths")) {
+    JSON_EACH(path, paths) {
         if (!field_has(path, "failures"))
             continue;
         field_print(advice, sizeof advice,
-                    "Check the cable, optics and switch port of path %s of %s, "
-                    "or disable it. For each path's failures: detourctl paths",
-                    field_text(path, "name"), lun);
+                    "Check the cable, optics and switch port of path %s of "
+                    "%s%s. For each path's failures: detourctl paths",
+                    field_text(path, "name"), lun,
+                    has_stable_path(paths) ? ", or disable it" : "");
         warn_from(b, json_object_get(path, "failures"), JUDGE_EVENTS_RECUR,
                   &(struct check){
                       .lun = lun,

@@ -11,6 +11,7 @@
 #define DIGITS    "0123456789"
 #define ITEMS_MAX 6  /* names or ranges in one list */
 #define RANGE_MIN 3  /* fewer names are listed */
+#define RANGES_MAX 8  /* durations in one message; limits the work */
 #define TAIL_ROOM 32 /* for " and N more" */
 
 static const char *
@@ -154,4 +155,74 @@ names_key(const char *message, const char *name, char *to, size_t room)
     while (*(from += duration_length(from)))
         *to++ = *from++;
     *to = '\0';
+}
+
+/* The duration that has n others before it, or the end of text. */
+static const char *
+nth_duration(const char *text, size_t n)
+{
+    while (*text) {
+        size_t len = duration_length(text);
+
+        if (len > 0 && n-- == 0)
+            break;
+        text += len > 0 ? len : 1;
+    }
+    return text;
+}
+
+static void
+append(char *to, size_t room, const char *text, size_t len)
+{
+    size_t used = strlen(to);
+
+    field_print(to + used, room - used, "%.*s", (int)len, text);
+}
+
+static void
+append_range(char *to, size_t room, const json_t *messages, size_t n)
+{
+    const char *least = nth_duration(name_at(messages, 0), n), *most = least;
+
+    for (size_t i = 1; i < json_array_size(messages); i++) {
+        const char *one = nth_duration(name_at(messages, i), n);
+
+        if (*one && strtod(one, nullptr) < strtod(least, nullptr))
+            least = one;
+        if (*one && strtod(one, nullptr) > strtod(most, nullptr))
+            most = one;
+    }
+    append(to, room, least, duration_length(least));
+    if (most == least)
+        return;
+    append(to, room, " to ", strlen(" to "));
+    append(to, room, most, duration_length(most));
+}
+
+void
+names_ranges(const json_t *messages, char *to, size_t room)
+{
+    const char *rest = name_at(messages, 0);
+
+    to[0] = '\0';
+    for (size_t n = 0; *rest; n++) {
+        const char *duration = nth_duration(rest, 0);
+
+        append(to, room, rest, (size_t)(duration - rest));
+        if (*duration && n < RANGES_MAX)
+            append_range(to, room, messages, n);
+        else if (*duration)
+            append(to, room, "?", 1);
+        rest = duration + duration_length(duration);
+    }
+}
+
+void
+names_this_host(const char *message, const char *name, char *to, size_t room)
+{
+    char host[NAMES_TEXT_MAX] = "each host";
+
+    if (name)
+        field_print(host, sizeof host, "host %s", name);
+    names_mask(message, "this host", host, to, room);
 }

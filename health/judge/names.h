@@ -43,4 +43,13 @@ void names_advise(const char *advice, const char *name, char *to, size_t room);
  * without durations: messages with equal keys have one cause. */
 void names_key(const char *message, const char *name, char *to, size_t room);
 
+/* names_ranges - one message for several that have the same key.  Where their
+ * durations differ, it has the range: "(11 to 14 s)". */
+void names_ranges(const json_t *messages, char *to, size_t room);
+
+/* names_this_host - copy a host's message for a reader on another host: "this
+ * host" becomes "host NAME", or "each host" if name is NULL. */
+void names_this_host(const char *message, const char *name, char *to,
+                     size_t room);
+
 #endif

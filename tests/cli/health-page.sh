@@ -99,7 +99,7 @@ is "each host's page is a click away" "$(browse value \
     'document.querySelector(".matrix th:last-child a").href')" \
     "ok \"$(url h2 /)\""
 shows "what VMs feel stands first" 5000 \
-    'document.querySelector("header + .outlook")?.innerText.includes("through h2")'
+    'document.querySelector("header + #now > .outlook")?.innerText.includes("through h2")'
 shows "redirected, by itself" 5000 "$(marked '.matrix td' warn redirected)"
 shows "with its reason" 1000 'document.querySelector(".matrix").innerText
     .includes("through h2: no path is left")'

@@ -338,7 +338,7 @@ in_time "a host that is not heard is unknown" "$PATIENCE_MS" h1 /cluster '
     .hosts[1].status == "unknown" and .luns[0].hosts.h2.state == "unknown"'
 check "with the age of its last word" holds '.hosts[1].age_s > 0'
 ctl cluster
-check "detourctl cluster names the next step" grep -q 'detourctl gone HOST' "$dir/body"
+check "detourctl cluster names the next step" grep -q 'detourctl gone h2 --strict$' "$dir/body"
 in_time "this does not change this host" "$PATIENCE_MS" h1 /health '.status == "pass"'
 
 mkdir "$dir/broken"

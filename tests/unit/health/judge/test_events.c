@@ -104,6 +104,32 @@ test_one_unstable_cable_is_one_cause_for_all_luns(void **state)
 }
 
 static void
+test_the_last_stable_path_is_not_to_be_disabled(void **state)
+{
+#define FLAPS_BESIDE(other)                                                    \
+    "'lun_status': {'verdict': {'state': 'good'}, 'registration': {'state': "  \
+    "'registered'}, 'paths': [{'name': 'sdb', 'state': 'good', 'failures': "   \
+    "{'hour': 3, 'age_s': 9}}, {" other "}]}"
+    (void)state;
+    plugin_says("vm1", FLAPS_BESIDE("'state': 'good'"));
+    expect("path_failures", "path sdb of vm1, or disable it.");
+    plugin_says("vm1", FLAPS_BESIDE("'state': 'failed'"));
+    expect("path_failures", "path sdb of vm1. For");
+    plugin_says("vm1",
+                FLAPS_BESIDE("'state': 'good', 'failures': {'hour': 3}"));
+    expect("path_failures", "path sdb of vm1. For");
+}
+
+static void
+test_luns_that_share_a_cause_keep_their_figures(void **state)
+{
+    (void)state;
+    plugin_says("vm1", "'stalls': {'time_ms': {'hour': 21000, 'age_s': 1}}");
+    plugin_says("vm1-a", "'stalls': {'time_ms': {'hour': 95000, 'age_s': 1}}");
+    expect("stalls", "2 LUNs: VMs have waited for 21 to 95 s");
+}
+
+static void
 test_a_lost_network_warns_but_a_lost_peer_does_not(void **state)
 {
 #define LINKS(first, down_s)                                                   \
@@ -177,6 +203,8 @@ main(void)
         TEST(test_a_stall_that_goes_on_is_one_cause),
         TEST(test_the_third_crash_warns),
         TEST(test_one_unstable_cable_is_one_cause_for_all_luns),
+        TEST(test_the_last_stable_path_is_not_to_be_disabled),
+        TEST(test_luns_that_share_a_cause_keep_their_figures),
         TEST(test_a_lost_network_warns_but_a_lost_peer_does_not),
         TEST(test_the_array_is_blamed_only_if_another_host_suffers),
         TEST(test_a_peer_with_prompt_probes_and_frozen_vms_suffers_too),
