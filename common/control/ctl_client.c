@@ -18,6 +18,7 @@
 /* Limits the number of values too: jansson takes some 230 bytes for the two of
  * "{},", and who answers at a host's address need not be that host. */
 #define BYTES_PER_VALUE 16
+#define OBJECT_VALUES   3 /* an object counts as so many */
 
 struct exchange {
     CURL *curl;
@@ -186,10 +187,14 @@ has_too_many_values(const struct exchange *x)
     const char *text = x->text;
     size_t n = 0, most = x->max_bytes / BYTES_PER_VALUE;
 
-    if (x->len <= most)
+    if (x->len * OBJECT_VALUES <= most)
         return false;
-    for (size_t i = 0; i < x->len; i++)
-        n += text[i] == ',' || text[i] == '{' || text[i] == '[';
+    for (size_t i = 0; i < x->len; i++) {
+        if (text[i] == '{')
+            n += OBJECT_VALUES;
+        else if (text[i] == ',' || text[i] == '[')
+            n++;
+    }
     return n > most;
 }
 

@@ -63,7 +63,8 @@ static atomic_size_t bodies_bytes;
 struct endpoint {
     struct gather *gather;
     struct {
-        struct body *body; /* NULL: none was made */
+        struct body *body; /* NULL: none is kept */
+        bool large;
         uint64_t made_ms;
     } last[PAGES]; /* with the picture's lock */
     bool client_certificates;
@@ -256,6 +257,17 @@ checks_need_hosts(const struct picture *p)
     return judge_vhost_needs_hosts(p);
 }
 
+/* Only what clients hold can justify a refusal. */
+static bool
+make_room(struct endpoint *e)
+{
+    for (size_t i = 0; i < PAGES && bodies_bytes > BODIES_MAX; i++) {
+        body_put(e->last[i].body);
+        e->last[i].body = nullptr;
+    }
+    return bodies_bytes <= BODIES_MAX;
+}
+
 /* The page as it is now, or was a moment ago, with a reference for the caller;
  * NULL: no memory. */
 static struct body *
@@ -268,12 +280,13 @@ get_page(struct endpoint *e, size_t i, const struct moment *now)
         struct answer a = {.status = MHD_HTTP_OK, .type = pages[i].type};
         json_t *status;
 
-        if (b && b->len > BODY_LARGE && bodies_bytes > BODIES_MAX) {
+        body_put(b);
+        e->last[i].body = nullptr;
+        if (!make_room(e) && e->last[i].large) {
             gather_unlock(e->gather);
             return plain_text(MHD_HTTP_SERVICE_UNAVAILABLE,
                               "too many slow clients; try again\n");
         }
-        body_put(b);
         if (pages[i].hosts || checks_need_hosts(p))
             gather_read_hosts(e->gather);
         status = documents_status(p, now);
@@ -281,6 +294,7 @@ get_page(struct endpoint *e, size_t i, const struct moment *now)
             pages[i].make(&a, &(struct view){p, now, status});
         json_decref(status);
         b = e->last[i].body = body_take(&a);
+        e->last[i].large = a.len > BODY_LARGE;
         e->last[i].made_ms = now->ms;
     }
     if (b)

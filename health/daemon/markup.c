@@ -6,11 +6,17 @@
 
 #include "health/judge/fields.h"
 
+/* More than any of detour's own texts has. */
+#define TEXT_MAX 2000
+
 /* Control characters and those that turn the direction of text are replaced. */
 void
 markup_text(FILE *f, const char *s)
 {
-    for (const unsigned char *p = (const unsigned char *)s; *p; p++) {
+    char cut[TEXT_MAX];
+
+    field_print(cut, sizeof cut, "%.*s", TEXT_MAX, s);
+    for (const unsigned char *p = (const unsigned char *)cut; *p; p++) {
         if (*p == '<')
             fputs("&lt;", f);
         else if (*p == '>')

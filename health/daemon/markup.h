@@ -6,7 +6,8 @@
 #include <jansson.h>
 #include <stdio.h>
 
-/* markup_text - s, as it may stand between tags and in a quoted attribute. */
+/* markup_text - s, as it may stand between tags and in a quoted attribute.
+ * An absurdly long text is cut off. */
 void markup_text(FILE *f, const char *s);
 
 /* markup - format as it is, and such text for each %s.  It knows no other

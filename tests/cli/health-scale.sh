@@ -15,9 +15,7 @@ pki_up >"$dir/pki.log" 2>&1 || bail_out "detour-pki: $(tail -1 "$dir/pki.log")"
 conf=$dir/h1/detour.conf
 host h1 ''
 sed -i '/^\[lun /,$d' "$conf"
-for i in {3..32}; do
-    printf '[host h%s]\nnumber = %s\naddress = %s\n' "$i" "$i" "$net.$i"
-done >>"$conf"
+more_hosts h1 32
 for i in {1..256}; do
     printf '[lun vm%s]\ndevice = /dev/mapper/vm%s\n' "$i" "$i"
 done >>"$conf"

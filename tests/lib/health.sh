@@ -185,6 +185,27 @@ hosts = h2
 END
 }
 
+# more_hosts HOST N - adds h3 to hN to its configuration.
+more_hosts() {
+    local i
+    for ((i = 3; i <= $2; i++)); do
+        printf '[host h%s]\nnumber = %s\naddress = %s\n' "$i" "$i" "$net.$i"
+    done >>"$dir/$1/detour.conf"
+}
+
+# start_peers N - made-up detour-health processes at the addresses of h2 to hN.
+start_peers() {
+    mkdir -p "$dir/peers"
+    python3 "$TOP/tests/lib/mock-health.py" "$dir/peers" "$net" "$port" "$1" &
+    PIDS[peers]=$!
+}
+
+# peer_says HOST JQ-FILTER FILE - its answer from now on is that change of a /status.
+peer_says() {
+    jq -c ".host = \"$1\" | $2" "$3" >"$dir/peers/new"
+    mv "$dir/peers/new" "$dir/peers/${1#h}"
+}
+
 pki_up() {
     local h
     "$TOP/deploy/detour-pki" -d "$dir/pki" init lab || return 1
