@@ -303,15 +303,33 @@ url_of(const struct config *c, const char *host)
     return json_sprintf("%s/", origin);
 }
 
+static bool
+may_be_dead(const struct picture *p, const struct picture_source *host,
+            const struct moment *now)
+{
+    if (host->failures < PICTURE_HOST_ROUNDS)
+        return false;
+    for (size_t i = 0; i < p->nprocesses; i++) {
+        const struct picture_source *s = &p->processes[i];
+        const json_t *peers = json_object_get(s->answer, "peers");
+
+        if (!picture_silent(s, PICTURE_SILENT_MS, now->ms) &&
+            judge_peer_responds(field_find(peers, "host", host->name)))
+            return false;
+    }
+    return true;
+}
+
 static json_t *
-member(const struct config *c, const struct picture_source *s,
+member(const struct picture *p, const struct picture_source *s,
        const struct moment *now)
 {
     bool silent = picture_silent(s, PICTURE_HOST_SILENT_MS, now->ms);
     const char *said = field_text(s->answer, "status");
 
-    return json_pack("{s:s, s:o, s:b, s:o, s:s?, s:s, s:O?}", "host", s->name,
-                     "url", url_of(c, s->name), "answers", (int)!silent,
+    return json_pack("{s:s, s:o, s:b, s:b, s:o, s:s?, s:s, s:O?}", "host",
+                     s->name, "url", url_of(p->config, s->name), "answers",
+                     (int)!silent, "unreachable", (int)may_be_dead(p, s, now),
                      "age_s", picture_age(s->answered_ms, now), "error",
                      s->error[0] ? s->error : NULL, "status",
                      silent || !*said ? "unknown" : said, "answer", s->answer);
@@ -329,7 +347,7 @@ members(const struct picture *p, const struct picture_source *self,
     for (size_t i = 0; a && i < c->nhosts; i++)
         field_append(
             &a,
-            member(c, &c->hosts[i] == c->self ? self : &p->hosts[next++], now));
+            member(p, &c->hosts[i] == c->self ? self : &p->hosts[next++], now));
     return a;
 }
 
@@ -346,7 +364,7 @@ documents_cluster(const struct picture *p, const json_t *status,
     return json_pack("{s:s, s:s, s:o, s:o, s:o}", "cluster",
                      p->config->cluster_name, "host", p->config->self->name,
                      "time", time_text(now->wall), "hosts",
-                     alone ? json_pack("[o]", member(p->config, &self, now))
+                     alone ? json_pack("[o]", member(p, &self, now))
                            : members(p, &self, now),
                      "luns", alone ? json_array() : matrix(p, status, now));
 }

@@ -40,9 +40,16 @@ struct gather {
     uint64_t setup_ms; /* when read_setup runs next */
     char units[UNITS_MAX][UNIT_NAME_MAX];
 
-    /* ask_hosts' only, for each host */
-    size_t address[CONFIG_HOSTS_MAX]; /* the one that it is asked at */
-    struct ctl_call calls[CONFIG_HOSTS_MAX];
+    /* ask_hosts' only */
+    struct asked {
+        struct gather *g;
+        const struct config_host *host;
+        size_t address;        /* the one that answered last */
+        bool failing;          /* none did in the last round */
+        bool heard;            /* in this round */
+        char error[300];       /* why not, at that address */
+    } asked[CONFIG_HOSTS_MAX]; /* as the picture's hosts */
+    struct ctl_call *calls;    /* room for all their addresses */
 
     _Atomic uint64_t rest_ms; /* when the last round ended; 0: one is running */
 
@@ -270,16 +277,6 @@ gather_rests_since(const struct gather *g, uint64_t since_ms)
 
 /* ---- the other hosts --------------------------------------------------- */
 
-/* Of the host at i: the next address after each failure. */
-static const char *
-address_of(const struct gather *g, size_t i)
-{
-    const struct config_host *h =
-        config_host(g->config, g->picture.hosts[i].name);
-
-    return h->addresses[g->address[i] % h->naddresses];
-}
-
 /* What says it is another host, or none of ours, is not that host. */
 static const char *
 not_its_word(const struct gather *g, const char *host, const json_t *reply)
@@ -296,29 +293,6 @@ static size_t
 answer_limit(const struct config *c)
 {
     return MIN(CTL_REPLY_MAX, CTL_LARGE_REPLY_MAX / c->nhosts);
-}
-
-/* Most answers are replaced before anybody needs them.  So one that begins as
- * that host's /status does is kept as text, unless it is large. */
-static bool
-keep_unread(struct ctl_call *c, const char *text, size_t bytes)
-{
-    struct gather *g = c->opaque;
-    size_t i = (size_t)(c - g->calls);
-    char start[256], *copy;
-
-    snprintf(start, sizeof start, "{\"cluster\":\"%s\",\"host\":\"%s\",",
-             g->config->cluster_name, g->picture.hosts[i].name);
-    if (bytes > SUMMARY_CLUSTER_BYTES / g->config->nhosts ||
-        strncmp(text, start, strlen(start)) != 0)
-        return false;
-    copy = strdup(text);
-    if (!copy)
-        return false;
-    SCOPED_LOCK(&g->lock);
-    free(g->unread[i].text);
-    g->unread[i] = (struct unread){copy, clock_ms()};
-    return true;
 }
 
 static void
@@ -346,39 +320,112 @@ gather_read_hosts(struct gather *g)
 }
 
 static void
-hosts_round(struct gather *g, struct ctl_call *calls)
+note_answer(struct asked *a, const char *address)
 {
-    size_t n = g->picture.nhosts; /* fixed, and so are their names */
-    uint64_t now_ms;
+    for (size_t k = 0; k < a->host->naddresses; k++)
+        if (a->host->addresses[k] == address)
+            a->address = k;
+    a->heard = true;
+}
 
-    for (size_t i = 0; i < n; i++)
-        calls[i] = (struct ctl_call){
-            .address = address_of(g, i),
-            .config = g->config,
-            .path = "/status?summary",
-            .timeout_ms = PICTURE_HOST_TIMEOUT_MS,
-            .max_bytes = answer_limit(g->config),
-            .defer = keep_unread,
-            .opaque = g,
-        };
-    if (ctl_ask(calls, n) < 0)
-        return;
-    now_ms = clock_ms();
-    for (size_t i = 0; i < n; i++) {
-        struct picture_source *s = &g->picture.hosts[i];
-        bool good = calls[i].status == 200;
-        const char *why;
+/* Most answers are replaced before anybody needs them.  So one that begins as
+ * that host's /status does is kept as text, unless it is large. */
+static bool
+keep_unread(struct ctl_call *c, const char *text, size_t bytes)
+{
+    struct asked *a = c->opaque;
+    struct gather *g = a->g;
+    struct unread *u = &g->unread[a - g->asked];
+    char start[256], *copy;
 
-        if (good && !calls[i].reply) /* keep_unread has it */
-            continue;
-        why = good ? not_its_word(g, s->name, calls[i].reply) : calls[i].error;
-        SCOPED_LOCK(&g->lock);
-        read_host_locked(g, i); /* the older answer comes first */
-        picture_heard(s, why ? NULL : calls[i].reply, why, now_ms);
-        if (why)
-            g->address[i]++; /* perhaps over another network */
-        else
-            calls[i].reply = NULL;
+    if (a->heard) /* at another address */
+        return true;
+    snprintf(start, sizeof start, "{\"cluster\":\"%s\",\"host\":\"%s\",",
+             g->config->cluster_name, a->host->name);
+    if (bytes > SUMMARY_CLUSTER_BYTES / g->config->nhosts ||
+        strncmp(text, start, strlen(start)) != 0)
+        return false;
+    copy = strdup(text);
+    if (!copy)
+        return false;
+    note_answer(a, c->address);
+    SCOPED_LOCK(&g->lock);
+    free(u->text);
+    *u = (struct unread){copy, clock_ms()};
+    return true;
+}
+
+/* Takes answer; NULL: there was none. */
+static void
+record_host(struct asked *a, json_t *answer)
+{
+    struct gather *g = a->g;
+    size_t i = (size_t)(a - g->asked);
+
+    SCOPED_LOCK(&g->lock);
+    read_host_locked(g, i); /* the older answer comes first */
+    picture_heard(&g->picture.hosts[i], answer, a->error, clock_ms());
+}
+
+/* At once, so that no two rounds of answers are in memory. */
+static void
+take_parsed(struct ctl_call *c, [[maybe_unused]] size_t bytes)
+{
+    struct asked *a = c->opaque;
+    const char *why = not_its_word(a->g, a->host->name, c->reply);
+
+    if (why) {
+        snprintf(c->error, sizeof c->error, "%s", why);
+    } else {
+        note_answer(a, c->address);
+        record_host(a, json_incref(c->reply));
+    }
+    ctl_call_fini(c);
+}
+
+/* A round asks each host at the address that answered last, and then, if it must,
+ * at the others.  A host that is failing gets all its calls in the first part, so
+ * that it does not delay every round twice. */
+static void
+ask_addresses(struct gather *g, struct ctl_call *calls, bool first_part)
+{
+    size_t n = 0;
+
+    for (struct asked *a = g->asked; a < g->asked + g->picture.nhosts; a++)
+        for (size_t k = 0; !a->heard && k < a->host->naddresses; k++)
+            if ((a->failing || k == a->address) == first_part)
+                calls[n++] = (struct ctl_call){
+                    .address = a->host->addresses[k],
+                    .config = g->config,
+                    .path = "/status?summary",
+                    .timeout_ms = PICTURE_HOST_TIMEOUT_MS,
+                    .max_bytes = answer_limit(g->config),
+                    .defer = keep_unread,
+                    .parsed = take_parsed,
+                    .opaque = a,
+                    .error = "out of memory",
+                };
+    if (n > 0)
+        ctl_ask(calls, n);
+    for (struct ctl_call *c = calls; c < calls + n; c++) {
+        struct asked *a = c->opaque;
+
+        if (c->address == a->host->addresses[a->address])
+            snprintf(a->error, sizeof a->error, "%s", c->error);
+        ctl_call_fini(c);
+    }
+}
+
+static void
+hosts_round(struct gather *g)
+{
+    ask_addresses(g, g->calls, true);
+    ask_addresses(g, g->calls, false);
+    for (struct asked *a = g->asked; a < g->asked + g->picture.nhosts; a++) {
+        if (!a->heard)
+            record_host(a, nullptr);
+        a->failing = !a->heard;
+        a->heard = false;
     }
 }
 
@@ -386,12 +433,12 @@ static void *
 ask_hosts(void *arg)
 {
     struct gather *g = arg;
+    uint64_t began_ms;
 
     do {
-        hosts_round(g, g->calls);
-        for (size_t i = 0; i < g->picture.nhosts; i++)
-            ctl_call_fini(&g->calls[i]);
-    } while (pause_until(g, clock_ms() + PICTURE_HOST_INTERVAL_MS));
+        began_ms = clock_ms();
+        hosts_round(g);
+    } while (pause_until(g, began_ms + PICTURE_HOST_INTERVAL_MS));
     return NULL;
 }
 
@@ -414,12 +461,28 @@ start_threads(struct gather *g)
 }
 
 static int
+init_hosts(struct gather *g)
+{
+    size_t addresses = 1;
+
+    for (size_t i = 0; i < g->picture.nhosts; i++) {
+        const struct config_host *h =
+            config_host(g->config, g->picture.hosts[i].name);
+
+        g->asked[i] = (struct asked){.g = g, .host = h};
+        addresses += h->naddresses;
+    }
+    g->calls = calloc(addresses, sizeof *g->calls);
+    return g->calls ? 0 : -ENOMEM;
+}
+
+static int
 init(struct gather *g, const struct config *c)
 {
     g->config = c;
     pthread_mutex_init(&g->lock, NULL);
     pthread_cond_init(&g->stop_cond, NULL);
-    if (picture_init(&g->picture, c, clock_ms()) < 0 ||
+    if (picture_init(&g->picture, c, clock_ms()) < 0 || init_hosts(g) < 0 ||
         curl_global_init(CURL_GLOBAL_DEFAULT))
         return -ENOMEM;
     /* Before anybody is answered: an empty picture says that nothing runs. */
@@ -455,6 +518,7 @@ gather_stop(struct gather *g)
         pthread_join(g->hosts, NULL);
     for (size_t i = 0; i < g->picture.nhosts; i++)
         free(g->unread[i].text);
+    free(g->calls);
     picture_fini(&g->picture);
     pthread_cond_destroy(&g->stop_cond);
     pthread_mutex_destroy(&g->lock);

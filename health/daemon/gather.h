@@ -18,7 +18,7 @@ struct gather;
  */
 struct gather *gather_start(const struct config *c);
 
-/* gather_stop - returns within PICTURE_HOST_TIMEOUT_MS; NULL is fine. */
+/* gather_stop - returns within twice PICTURE_HOST_TIMEOUT_MS; NULL is fine. */
 void gather_stop(struct gather *g);
 
 /* gather_lock, gather_unlock - look at the picture, for as long as it takes

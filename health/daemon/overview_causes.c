@@ -50,15 +50,23 @@ add_cause(json_t *groups, json_t *cause, const char *host)
              strcmp(status, "unknown") == 0 ? nullptr : host);
 }
 
+/* A /cluster of 0.6.0 does not say whether the host is unreachable. */
 static json_t *
 cause_of_silence(const json_t *host)
 {
     const char *name = field_text(host, "host");
 
+    if (json_is_false(json_object_get(host, "unreachable")))
+        return json_pack(
+            "{s:s, s:s, s:o}", "status", "unknown", "text",
+            "No response from detour-health.", "advice",
+            json_sprintf("If this lasts, run on %s: systemctl status "
+                         "detour-health",
+                         name));
     return json_pack(
-        "{s:s, s:s, s:o}", "status", "unknown", "text",
-        "No response from detour-health.", "advice",
-        json_sprintf("Check %s, its network and the service. If it is dead, "
+        "{s:s, s:s, s:s, s:o}", "status", "unknown", "cause", "unreachable",
+        "text", "No response on any address.", "advice",
+        json_sprintf("Check %s, its network and its services. If it is dead, "
                      "power it off. Before you restart its VMs by hand, run on "
                      "their new host: detourctl gone %s --strict",
                      name, name));
@@ -114,7 +122,7 @@ merged_cause(const json_t *group)
 }
 
 enum urgency {
-    SILENT_HOST,
+    UNREACHABLE,
     FAILURE,
     WARNING,
     PAST,
@@ -124,8 +132,8 @@ enum urgency {
 static enum urgency
 urgency_of(const json_t *cause)
 {
-    if (field_is(cause, "status", "unknown"))
-        return SILENT_HOST;
+    if (field_is(cause, "cause", "unreachable"))
+        return UNREACHABLE;
     if (field_is(cause, "status", "fail"))
         return FAILURE;
     return field_true(cause, "past") ? PAST : WARNING;

@@ -93,6 +93,10 @@ double judge_stall_ms(const json_t *plugin);
  * not count. */
 bool judge_is_stuck(const json_t *plugin);
 
+/* judge_peer_responds - is this entry of a plugin's peers connected, whether or
+ * not it would serve? */
+bool judge_peer_responds(const json_t *peer);
+
 /* judge_too_large - does the cluster, with so many plugins on this host, exceed
  * the supported size?  If so, why names the size and the limit. */
 bool judge_too_large(const struct config *c, size_t plugins, char *why,

@@ -478,6 +478,13 @@ is_connected(const json_t *links, const char *address)
     return false;
 }
 
+bool
+judge_peer_responds(const json_t *peer)
+{
+    return field_is(peer, "state", "ready") ||
+           is_connected(json_object_get(peer, "links"), nullptr);
+}
+
 /* returns: an address that is down although another one of the peer works */
 static const char *
 lost_address(const json_t *links)

@@ -171,6 +171,7 @@ picture_heard(struct picture_source *s, json_t *answer, const char *error,
     const json_t *probe;
 
     field_print(s->error, sizeof s->error, "%s", answer ? "" : error);
+    s->failures = answer ? 0 : s->failures + 1;
     if (!answer)
         return;
     json_decref(s->answer);

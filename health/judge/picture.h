@@ -29,7 +29,16 @@
 #define PICTURE_ASK_TIMEOUT_MS  1000
 #define PICTURE_SILENT_MS       4600
 
-/* The other hosts, over the network; two lost rounds in a row are told. */
+/* The other hosts.  A round fails if none of a host's addresses answers.  Worked
+ * timeline, a host dies right after it has answered:
+ *
+ *   t=2000   it is asked at that address                   HOST_INTERVAL
+ *   t=3500   and at its other ones                         HOST_TIMEOUT
+ *   t=5000   it is told as silent; the next round asks all addresses at once
+ *   t=6500   it may be dead                                HOST_ROUNDS
+ *   t=7000   whatever happened to us: too old an answer    HOST_SILENT
+ */
+#define PICTURE_HOST_ROUNDS      2
 #define PICTURE_HOST_INTERVAL_MS 2000
 #define PICTURE_HOST_TIMEOUT_MS  1500
 #define PICTURE_HOST_SILENT_MS   7000
@@ -49,6 +58,7 @@ struct picture_source {
     uint64_t asked_ms;    /* when that was asked for; 0: never */
     uint64_t answered_ms; /* when that came; 0: never */
     char error[300];      /* why there was none the last time; "": there was */
+    unsigned failures;    /* how often in a row there was none */
     char outdated[160];   /* why it is not what is installed; "": it is */
     struct history stall_ms, probe_us;
 };

@@ -337,8 +337,16 @@ stop h2 health
 in_time "a host that is not heard is unknown" "$PATIENCE_MS" h1 /cluster '
     .hosts[1].status == "unknown" and .luns[0].hosts.h2.state == "unknown"'
 check "with the age of its last word" holds '.hosts[1].age_s > 0'
+in_time "also after several rounds" "$PATIENCE_MS" h1 /cluster '.hosts[1].age_s > 6'
+ctl cluster
+is "while its proxy responds, only its detour-health is to be checked" \
+    "$(grep -oE 'power it off|status detour-health' "$dir/body")" 'status detour-health'
+PEER_STATE='not ready' plugin h1 vm1 a local
+says h1 plugin-vm1-a "$(jq '.peers[0].links = []' "$dir/h1/plugin-vm1-a/status.json")"
+in_time "otherwise it is unreachable" "$PATIENCE_MS" h1 /cluster '.hosts[1].unreachable'
 ctl cluster
 check "detourctl cluster names the next step" grep -q 'detourctl gone h2 --strict$' "$dir/body"
+plugin h1 vm1 a local
 in_time "this does not change this host" "$PATIENCE_MS" h1 /health '.status == "pass"'
 
 mkdir "$dir/broken"

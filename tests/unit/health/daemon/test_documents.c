@@ -187,6 +187,29 @@ test_documents_cluster_of_stale_words_is_unknown(void **state)
     expect_h2("unknown", "cannot connect", "unknown");
 }
 
+static bool
+h2_is_unreachable(void)
+{
+    json_auto_t *c = cluster_now();
+
+    return field_true(nth(c, "hosts", 1), "unreachable");
+}
+
+static void
+test_documents_host_is_unreachable_after_two_failed_rounds(void **state)
+{
+    (void)state;
+    assert_false(h2_is_unreachable());
+    picture_heard(&picture.hosts[0], NULL, "no answer", NOW_MS);
+    h2_says(H2, 0);
+    picture_heard(&picture.hosts[0], NULL, "no answer", NOW_MS);
+    assert_false(h2_is_unreachable());
+    picture_heard(&picture.hosts[0], NULL, "no answer", NOW_MS);
+    assert_true(h2_is_unreachable());
+    heard("plugin-vm1-a", 0, PLUGIN); /* h2 is its ready peer */
+    assert_false(h2_is_unreachable());
+}
+
 static void
 test_documents_cluster_of_odd_words_is_unknown(void **state)
 {
@@ -294,6 +317,7 @@ main(void)
         TEST(test_documents_http_status_of_nothing_is_a_failure),
         TEST(test_documents_cluster_takes_a_fresh_word),
         TEST(test_documents_cluster_of_stale_words_is_unknown),
+        TEST(test_documents_host_is_unreachable_after_two_failed_rounds),
         TEST(test_documents_cluster_of_odd_words_is_unknown),
         TEST(test_documents_cluster_knows_who_is_a_member),
         TEST(test_documents_long_texts_stay_utf8),
