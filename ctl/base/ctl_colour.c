@@ -22,7 +22,7 @@ static const struct {
       "unregistered", "waiting", "warn", "warning"}},
     {31 /* red */,
      {"fail", "failed", "fenced", "lost", "not ready", "problem", "queueing",
-      "silent", "unknown"}},
+      "lossy", "silent", "stalled", "unknown", "unusable"}},
 };
 
 void

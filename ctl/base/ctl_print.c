@@ -6,6 +6,7 @@
 #include "ctl/base/ctl_colour.h"
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
+#include "health/judge/paths.h"
 #include "health/judge/names.h"
 
 void
@@ -87,10 +88,17 @@ print_names(FILE *f, const char *heading, const json_t *names)
 }
 
 static void
+print_state(FILE *f, const json_t *o)
+{
+    print(f, o,
+          field_has(o, "since_s") ? "{*state} for {since_s}" : "{*state}");
+}
+
+static void
 print_path(FILE *f, const json_t *p)
 {
     print_label(f, "path", field_text(p, "name"));
-    print(f, p, "{*state} for {since_s}");
+    print_state(f, p);
     if (json_is_string(json_object_get(p, "detail")))
         print(f, p, " ({detail})");
     if (field_has(p, "failures"))
@@ -132,13 +140,14 @@ print_reservation(FILE *f, const json_t *reservation)
 }
 
 static void
-print_lun(FILE *f, const json_t *lun)
+print_lun(FILE *f, const json_t *reported)
 {
+    json_auto_t *lun = paths_as_shown(reported);
     const json_t *verdict = json_object_get(lun, "verdict");
     const json_t *probe = json_object_get(lun, "probe");
 
     print_label(f, "verdict", "");
-    print(f, verdict, "{*state} for {since_s}");
+    print_state(f, verdict);
     print_reason(f, verdict, "reason");
     print_map(f, json_object_get(lun, "map"));
     JSON_EACH(path, json_object_get(lun, "paths"))
@@ -323,7 +332,7 @@ print_proxy(FILE *f, const json_t *s, const char *lun)
 static void
 print_part(FILE *f, const json_t *s, const json_t *lun, enum ctl_part part)
 {
-    const json_t *own = json_object_get(lun, "lun_status");
+    json_auto_t *own = paths_as_shown(json_object_get(lun, "lun_status"));
 
     print(f, s, "{process} lun ");
     print(f, lun, "{lun}");

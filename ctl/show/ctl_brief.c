@@ -8,6 +8,7 @@
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
 #include "health/judge/names.h"
+#include "health/judge/paths.h"
 
 enum column {
     LUN,
@@ -170,8 +171,8 @@ protection(const json_t *lun)
 static void
 fill_cells(struct row *r)
 {
-    const json_t *lun =
-        json_object_get(r->worst ? r->worst : r->share, "lun_status");
+    json_auto_t *lun = paths_as_shown(
+        json_object_get(r->worst ? r->worst : r->share, "lun_status"));
     const json_t *paths = json_object_get(lun, "paths");
     const json_t *verdict = json_object_get(lun, "verdict");
     const char *state = field_text(verdict, "state");

@@ -13,6 +13,7 @@
 #include "health/daemon/page_timeline.h"
 #include "health/judge/fields.h"
 #include "health/judge/names.h"
+#include "health/judge/paths.h"
 
 static const unsigned char page_bytes[] = {
 #embed "page.html" suffix(, 0)
@@ -259,17 +260,22 @@ write_row(FILE *f, const json_t *o, const char *head, const char *good,
     markup(f, "</td></tr>\n");
 }
 
-static void
-write_paths(FILE *f, const json_t *lun)
+static const char *
+since(const json_t *o)
 {
+    return field_has(o, "since_s") ? " for {since_s}" : "";
+}
+
+static void
+write_paths(FILE *f, const json_t *reported)
+{
+    json_auto_t *lun = paths_as_shown(reported);
     const json_t *verdict = json_object_get(lun, "verdict");
 
-    tell(f, verdict,
-         "<tr><th scope=\"row\">local paths </th><td>{state} for {since_s}");
-    because(f, verdict, "reason");
-    markup(f, "</td></tr>\n");
+    write_row(f, verdict, "local paths ", "good", since(verdict), "reason");
     JSON_EACH(path, json_object_get(lun, "paths"))
-        write_row(f, path, "path {name}", "good", " for {since_s}", "error");
+        write_row(f, path, "path <span class=\"name\">{name}</span>", "good",
+                  since(path), "error");
 }
 
 static void

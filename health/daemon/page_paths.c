@@ -4,6 +4,7 @@
 
 #include "health/daemon/markup.h"
 #include "health/judge/fields.h"
+#include "health/judge/paths.h"
 
 #define LUNS_SHOWN 4
 
@@ -23,23 +24,47 @@ all_failures(const json_t *lun)
     return sum;
 }
 
-/* Of a LUN's processes, the one that has seen the most failures speaks. */
-static void
-add_lun(json_t *luns, const json_t *owner)
+static size_t
+bad_paths(const json_t *lun)
 {
-    json_t *lun = json_object_get(owner, "lun_status");
-    const json_t *known = json_object_get(luns, field_text(owner, "lun"));
+    const json_t *paths = json_object_get(lun, "paths");
 
-    if (json_array_size(json_object_get(lun, "paths")) > 0 &&
-        (!known || all_failures(lun) > all_failures(known)))
-        json_object_set(luns, field_text(owner, "lun"), lun);
+    return json_array_size(paths) - field_count(paths, "state", "good");
 }
 
 static bool
-is_faultless(const json_t *lun)
+is_worse(const json_t *lun, const json_t *than)
 {
-    return field_is(json_object_get(lun, "verdict"), "state", "good") &&
-           all_failures(lun) == 0;
+    if (bad_paths(lun) != bad_paths(than))
+        return bad_paths(lun) > bad_paths(than);
+    return all_failures(lun) > all_failures(than);
+}
+
+/* Of a LUN's processes, the one with the worst paths speaks. */
+static void
+add_lun(json_t *luns, const json_t *owner)
+{
+    json_auto_t *lun = paths_as_shown(json_object_get(owner, "lun_status"));
+    const json_t *known = json_object_get(luns, field_text(owner, "lun"));
+
+    if (json_array_size(json_object_get(lun, "paths")) > 0 &&
+        (!known || is_worse(lun, known)))
+        json_object_set(luns, field_text(owner, "lun"), lun);
+}
+
+enum condition {
+    FAULTY,
+    WAS_FAULTY,
+    FAULTLESS,
+    CONDITIONS,
+};
+
+static enum condition
+condition_of(const json_t *lun)
+{
+    if (!field_is(json_object_get(lun, "verdict"), "state", "good"))
+        return FAULTY;
+    return all_failures(lun) > 0 ? WAS_FAULTY : FAULTLESS;
 }
 
 static void
@@ -52,8 +77,13 @@ write_path(FILE *f, const json_t *path)
                 field_text(path, "state"));
     markup(f, "<span class=\"path\" title=\"%s\">", field_text(path, "error"));
     markup_mark(f, good ? "pass" : "warn", words);
-    fputs(" <small>for ", f);
-    field_span(f, field_number(path, "since_s", -1), FIELD_SPACED);
+    fputs(" <small>", f);
+    if (field_has(path, "since_s")) {
+        fputs("for ", f);
+        field_span(f, field_number(path, "since_s", -1), FIELD_SPACED);
+    } else {
+        markup_text(f, field_text(path, "error"));
+    }
     if (failures_of(path) > 0)
         fprintf(f, ", %.0f failure%s in an hour", failures_of(path),
                 failures_of(path) == 1 ? "" : "s");
@@ -79,13 +109,13 @@ write_lun(FILE *f, const char *name, const json_t *lun)
 }
 
 static void
-write_luns(FILE *f, json_t *luns, bool faultless, size_t *written)
+write_luns(FILE *f, json_t *luns, enum condition condition, size_t *written)
 {
     const char *name;
     json_t *lun;
 
     json_object_foreach(luns, name, lun) {
-        if (is_faultless(lun) != faultless)
+        if (condition_of(lun) != condition)
             continue;
         if ((*written)++ == LUNS_SHOWN)
             fprintf(f,
@@ -115,7 +145,7 @@ page_paths_write(FILE *f, const json_t *status)
         return;
     markup(f, "<h2>Paths of host %s</h2>\n<div class=\"paths\"><table>\n",
            field_text(status, "host"));
-    write_luns(f, luns, false, &written);
-    write_luns(f, luns, true, &written);
+    for (enum condition c = 0; c < CONDITIONS; c++)
+        write_luns(f, luns, c, &written);
     fprintf(f, "</table>%s</div>\n", written > LUNS_SHOWN ? "</details>" : "");
 }

@@ -11,6 +11,7 @@
 #include "health/judge/judge_views.h"
 #include "health/judge/names.h"
 #include "health/judge/outlook.h"
+#include "health/judge/paths.h"
 
 /* A negative time is not known. */
 static json_t *
@@ -44,21 +45,40 @@ advice_if_late(const struct bench *b, const char *lun, char *advice)
            "this host's links: detourctl cluster";
 }
 
-/* returns: NULL if the paths are only late */
+/* One cable has another disk for each LUN.  So only the advice names the path, and
+ * the LUNs share one cause. */
 static const char *
-advice_on_paths(const json_t *verdict, const json_t *paths)
+advice_on_paths(const struct bench *b, const char *lun, const json_t *status,
+                char advice[COMPARE_ADVICE_MAX])
 {
+    const json_t *verdict = json_object_get(status, "verdict");
+    json_auto_t *bad = json_array();
+    char names[NAMES_TEXT_MAX];
+
+    JSON_EACH(path, json_object_get(status, "paths"))
+        if (field_is(path, "state", "failed") ||
+            field_is(path, "state", "stalled"))
+            names_add(bad, field_text(path, "name"));
     if (field_is(verdict, "state", "lost"))
         return OUTLOOK_CHECK_PATHS;
-    if (field_has(verdict, "lossy_path"))
-        return "Check that path's optics, cable and adapter. To take it out of "
-               "use until then: multipathd fail path NAME";
+    if (field_has(verdict, "lossy_path")) {
+        field_print(advice, COMPARE_ADVICE_MAX,
+                    "Check that path's optics, cable and adapter. To take it "
+                    "out of use until then: multipathd fail path %s",
+                    field_text(verdict, "lossy_path"));
+        return advice;
+    }
     if (field_has(verdict, "paths_removed"))
         return "Restore the missing paths. If they were removed on purpose: "
                "detourctl accept-paths";
-    if (!field_find(paths, "state", "failed"))
-        return NULL;
-    return "Restore the failed path before another one fails: detourctl paths";
+    if (json_array_size(bad) == 0)
+        return advice_if_late(b, lun, advice);
+    field_print(advice, COMPARE_ADVICE_MAX,
+                "Restore path%s %.250s of %s before another one fails: "
+                "detourctl paths",
+                json_array_size(bad) > 1 ? "s" : "", names_print(bad, names),
+                lun);
+    return advice;
 }
 
 static void
@@ -73,12 +93,11 @@ check_paths(struct bench *b, const char *lun, const json_t *status)
         .level = field_is(verdict, "state", "good") ? LEVEL_PASS : LEVEL_WARN,
         .unit = "good paths",
         .reason = field_text(verdict, "reason"),
-        .advice = advice_on_paths(verdict, paths),
         .since_s = seconds(field_number(verdict, "since_s", -1)),
     };
 
-    if (c.level != LEVEL_PASS && !c.advice)
-        c.advice = advice_if_late(b, lun, advice);
+    if (c.level != LEVEL_PASS)
+        c.advice = advice_on_paths(b, lun, status, advice);
     if (json_is_array(paths))
         c.value = json_integer((json_int_t)field_count(paths, "state", "good"));
     bench_add(b, &c);
@@ -257,9 +276,11 @@ check_orphans(struct bench *b, const char *lun, const json_t *status)
 
 /* drained: it is the status of a proxy that has released its registration. */
 static void
-check_lun_status(struct bench *b, const char *lun, const json_t *status,
+check_lun_status(struct bench *b, const char *lun, const json_t *reported,
                  bool drained)
 {
+    json_auto_t *status = paths_as_shown(reported);
+
     check_paths(b, lun, status);
     check_queueing(b, lun, status);
     check_probe(b, lun, status);

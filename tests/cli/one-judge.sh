@@ -106,7 +106,7 @@ brief() { "$BUILD/detourctl" --config "$conf" --brief status; }
 VERDICT=degraded plugin h1 vm1 a local
 check "without a failed path, none is to be restored" grep -q 'peers are prompt' <(brief)
 change plugin-vm1-a '.lun_status.paths[0].state = "failed"'
-check "with one, it is" grep -q 'Restore the failed path' <(brief)
+check "with one, it is" grep -q 'Restore path sdb of vm1' <(brief)
 VERDICT=lost plugin h1 vm1 a redirected 5 0 cut '"h2"'
 change plugin-vm1-a '.lun_status.registration.state = "unregistered"'
 check "a failover shows no second fault" grep -q '^vm1 .* reserved ' <(brief)

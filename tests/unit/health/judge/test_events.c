@@ -129,6 +129,40 @@ test_luns_that_share_a_cause_keep_their_figures(void **state)
     expect("stalls", "2 LUNs: VMs have waited for 21 to 95 s");
 }
 
+#define PATHS(verdict, first)                                                  \
+    "'lun_status': {'verdict': {" verdict "}, 'registration': {'state': "      \
+    "'registered'}, 'paths': [{'name': 'sdb', " first "}, {'name': 'sdc', "    \
+    "'state': 'good'}]}"
+
+static void
+test_a_path_that_does_not_work_is_named(void **state)
+{
+    (void)state;
+    plugin_says("vm1", PATHS("'state': 'good'",
+                             "'state': 'good', 'detail': 'completes no "
+                             "commands; not in use'"));
+    expect("paths", "1 of 2 paths work. Restore path sdb of vm1 before");
+    plugin_says("vm1", PATHS("'state': 'degraded'", "'state': 'failed'"));
+    expect("paths", "Restore path sdb of vm1 before");
+    plugin_says("vm1", PATHS("'state': 'degraded', 'lossy_path': 'sdb'",
+                             "'state': 'good'"));
+    expect("paths", "multipathd fail path sdb");
+}
+
+static void
+test_no_path_is_good_while_all_are_down(void **state)
+{
+    json_auto_t *status = NULL;
+
+    (void)state;
+    plugin_says("vm1", PATHS("'state': 'lost'", "'state': 'good'"));
+    status = documents_status(&picture, &now);
+    JSON_EACH(check, json_object_get(status, "checks"))
+        if (field_is(check, "aspect", "paths") &&
+            field_is(check, "source", "plugin-vm1-a"))
+            assert_true(field_number(check, "value", -1) == 0);
+}
+
 static void
 test_a_lost_network_warns_but_a_lost_peer_does_not(void **state)
 {
@@ -205,6 +239,8 @@ main(void)
         TEST(test_one_unstable_cable_is_one_cause_for_all_luns),
         TEST(test_the_last_stable_path_is_not_to_be_disabled),
         TEST(test_luns_that_share_a_cause_keep_their_figures),
+        TEST(test_a_path_that_does_not_work_is_named),
+        TEST(test_no_path_is_good_while_all_are_down),
         TEST(test_a_lost_network_warns_but_a_lost_peer_does_not),
         TEST(test_the_array_is_blamed_only_if_another_host_suffers),
         TEST(test_a_peer_with_prompt_probes_and_frozen_vms_suffers_too),
