@@ -165,27 +165,27 @@ health_check(const json_t *check, const struct moment *now)
         "reason", reason, "since_s", json_object_get(check, "since_s"));
 }
 
-/* A cause that affects many; else what VMs feel that wait; else the worst check
- * in words. */
 static json_t *
-output_of(const json_t *all, const char *status)
+cause_in_words(const json_t *cause)
 {
-    const json_t *cause = json_array_get(json_object_get(all, "causes"), 0);
-    const json_t *first = json_array_get(json_object_get(all, "outlook"), 0);
-    const json_t *c =
-        field_find(json_object_get(all, "checks"), "status", status);
-    char text[700], key[160];
+    const char *advice = field_text(cause, "advice");
 
-    if (field_is(cause, "status", status) &&
-        json_array_size(json_object_get(cause, "about")) > 1)
-        return json_incref(json_object_get(cause, "text"));
-    if (strcmp(status, "fail") == 0 && field_is(first, "status", status))
-        return json_incref(json_object_get(first, "text"));
-    if (!c)
-        return json_string("");
-    check_key(c, key, sizeof key);
-    field_print(text, sizeof text, "%s: %s", key, field_text(c, "reason"));
-    return json_string(text);
+    return json_sprintf("%s%s%s", field_text(cause, "text"), *advice ? " " : "",
+                        advice);
+}
+
+/* The worst cause, in the words of the page and of detourctl.  A stall leads, even
+ * if it is only a warning so far. */
+static json_t *
+output_of(const json_t *causes)
+{
+    const json_t *worst = json_array_get(causes, 0);
+
+    JSON_EACH(cause, causes)
+        if (outlook_is_stall(cause) && !outlook_is_stall(worst))
+            return json_sprintf("%s %s", field_text(cause, "text"),
+                                field_text(worst, "text"));
+    return worst ? cause_in_words(worst) : nullptr;
 }
 
 json_t *
@@ -204,12 +204,11 @@ documents_health(const json_t *status, const struct moment *now)
     }
     snprintf(service, sizeof service, "detour:%s:%s",
              field_text(status, "cluster"), field_text(status, "host"));
-    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:o*, s:O}", "status", word,
-                     "version", "1", "releaseId", DETOUR_VERSION, "serviceId",
-                     service, "description",
-                     "storage paths of a host's virtual machines", "output",
-                     strcmp(word, "pass") ? output_of(status, word) : NULL,
-                     "checks", grouped);
+    return json_pack(
+        "{s:s, s:s, s:s, s:s, s:s, s:o*, s:O}", "status", word, "version", "1",
+        "releaseId", DETOUR_VERSION, "serviceId", service, "description",
+        "storage paths of a host's virtual machines", "output",
+        output_of(json_object_get(status, "causes")), "checks", grouped);
 }
 
 unsigned

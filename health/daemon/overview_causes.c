@@ -4,6 +4,7 @@
 
 #include "health/judge/fields.h"
 #include "health/judge/names.h"
+#include "health/judge/outlook.h"
 
 static constexpr size_t HOST_CAUSES_MAX = 50;
 /* More than any text or advice of causes() has. */
@@ -123,6 +124,8 @@ merged_cause(const json_t *group)
 
 enum urgency {
     UNREACHABLE,
+    LONG_STALL,
+    STALL,
     FAILURE,
     WARNING,
     PAST,
@@ -134,6 +137,8 @@ urgency_of(const json_t *cause)
 {
     if (field_is(cause, "cause", "unreachable"))
         return UNREACHABLE;
+    if (outlook_is_stall(cause))
+        return field_is(cause, "status", "fail") ? LONG_STALL : STALL;
     if (field_is(cause, "status", "fail"))
         return FAILURE;
     return field_true(cause, "past") ? PAST : WARNING;

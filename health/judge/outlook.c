@@ -16,7 +16,8 @@ static const struct {
 } messages[] = {
     [OUTLOOK_ARRAY_DOWN] =
         {"array_down",
-         "All paths down for {what} on every host. I/O is stalled{stall}.",
+         "All paths down for {what} on every host{silent}. I/O is "
+         "stalled{stall}.",
          "Check the array and the SAN switches, and that no two hosts have the "
          "same initiator name."},
     [OUTLOOK_NO_ROUTE] =
@@ -84,12 +85,22 @@ outlook_name(enum outlook_kind kind)
     return messages[kind].name;
 }
 
+bool
+outlook_is_stall(const json_t *cause)
+{
+    for (enum outlook_kind kind = 0; kind <= OUTLOOK_QUEUED; kind++)
+        if (field_is(cause, "cause", messages[kind].name))
+            return true;
+    return false;
+}
+
 /* ---- classifying --------------------------------------------------------- */
 
 struct peers {
     size_t n, ready;
     size_t down;           /* reachable, and without a working path too */
-    const json_t *blocked; /* the first of the rest */
+    size_t silent; /* not connected, so nothing is known of their paths */
+    const json_t *blocked; /* the first that is neither ready nor down */
 };
 
 static bool
@@ -99,6 +110,15 @@ reports_paths_down(const json_t *peer)
            field_is(peer, "cause", "stalled");
 }
 
+static bool
+is_silent(const json_t *peer)
+{
+    bool has_refused =
+        *field_text(peer, "cause") && !field_is(peer, "cause", "other");
+
+    return !has_refused && !judge_peer_responds(peer);
+}
+
 static struct peers
 count_peers(const json_t *plugin)
 {
@@ -106,6 +126,7 @@ count_peers(const json_t *plugin)
 
     JSON_EACH(peer, json_object_get(plugin, "peers")) {
         o.n++;
+        o.silent += is_silent(peer);
         if (field_is(peer, "state", "ready"))
             o.ready++;
         else if (reports_paths_down(peer))
@@ -156,7 +177,8 @@ kind_of_stall(const json_t *plugin)
         return OUTLOOK_NEVER_OPENED;
     if (o.ready > 0 && *save_error(plugin))
         return OUTLOOK_UNSAVED;
-    return o.n > 0 && o.down == o.n ? OUTLOOK_ARRAY_DOWN : OUTLOOK_NO_ROUTE;
+    return o.down > 0 && o.down + o.silent == o.n ? OUTLOOK_ARRAY_DOWN
+                                                  : OUTLOOK_NO_ROUTE;
 }
 
 static enum outlook_kind
@@ -261,6 +283,21 @@ pathless_peers(const json_t *plugin)
         names_add(names, field_text(peer, "host"));
     return json_sprintf("%s %s no paths", names_print(names, text),
                         json_array_size(names) == 1 ? "has" : "have");
+}
+
+static json_t *
+silent_peers(const json_t *plugin)
+{
+    char text[NAMES_TEXT_MAX];
+    json_auto_t *names = json_array();
+
+    JSON_EACH(peer, json_object_get(plugin, "peers"))
+        if (is_silent(peer))
+            names_add(names, field_text(peer, "host"));
+    if (json_array_size(names) == 0)
+        return json_string("");
+    return json_sprintf(" that responds (%s %s not)", names_print(names, text),
+                        json_array_size(names) == 1 ? "does" : "do");
 }
 
 static const char *
@@ -434,6 +471,7 @@ outlook_describe(enum outlook_kind kind, const json_t *plugins,
     else
         compare_advise_stall(first, stalled, advice);
     json_object_set_new(o, "compared", json_string(advice));
+    json_object_set_new(o, "silent", silent_peers(first));
     json_object_set_new(o, "undrain", undrain_advice(first));
     add_wait(o, json_object_get(first, "route"));
     fill(w->text, sizeof w->text, o, messages[kind].text);

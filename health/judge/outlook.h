@@ -16,7 +16,7 @@
 
 /* The worst first. */
 enum outlook_kind {
-    OUTLOOK_ARRAY_DOWN,   /* stalled: no host has a path */
+    OUTLOOK_ARRAY_DOWN,   /* stalled: no host that responds has a path */
     OUTLOOK_NO_ROUTE,     /* stalled: no path, and no peer takes over */
     OUTLOOK_UNSAVED,      /* the same, because of the state directory */
     OUTLOOK_NEVER_OPENED, /* stalled: the device was never reached */
@@ -43,6 +43,9 @@ enum outlook_kind outlook_kind(const json_t *plugin);
 
 /* outlook_name - a lower-case identifier, for JSON. */
 const char *outlook_name(enum outlook_kind kind);
+
+/* outlook_is_stall - does this entry of causes() say that VMs wait now? */
+bool outlook_is_stall(const json_t *cause);
 
 /* outlook_describe - one message for plugins, an array of /status answers that
  * are all of this kind; luns are the names of the LUNs that it covers.

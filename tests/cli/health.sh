@@ -188,7 +188,8 @@ kill_it h2 idle
 plugin h1 vm1 a redirected 5 0 'no path is left' '"h2"'
 in_time "a detour is a warning" "$PATIENCE_MS" h1 /health '.status == "warn"'
 is "but no failure" "$status" 200
-check "it tells why" holds '.output == "vm1:route: through h2: no path is left"'
+check "it tells why" holds '(.output | startswith("I/O to vm1 is redirected through h2")) and
+    .checks["vm1:route"][0].output == "through h2: no path is left"'
 check "and since when" holds '.checks["vm1:route"][0].since_s == 5'
 plugin h1 vm1 a redirected 61 0 'no path is left' '"h2"'
 in_time "after redirect_alarm it is a failure" "$PATIENCE_MS" h1 /health \

@@ -105,6 +105,15 @@ test_documents_health_groups_checks_by_lun_and_aspect(void **state)
 }
 
 static void
+expect_output(const json_t *health, const char *beginning)
+{
+    const char *output = field_text(health, "output");
+
+    if (strncmp(output, beginning, strlen(beginning)) != 0)
+        fail_msg("\"%s\" does not begin with \"%s\"", output, beginning);
+}
+
+static void
 test_documents_health_tells_the_worst_first(void **state)
 {
     json_t *h;
@@ -116,14 +125,33 @@ test_documents_health_tells_the_worst_first(void **state)
                     QUIET, LUN_STATUS));
     heard("proxy", 500, PROXY);
     h = health_now();
-    assert_true(field_is(h, "output", "vm1:route: through h2: cut"));
+    expect_output(h, "I/O to vm1 is redirected through h2 (2.0 s)");
     assert_int_equal(documents_http_status(h), 200);
     json_decref(h);
     picture_heard(picture_find(&picture, "proxy"), NULL, "dead", NOW_MS);
     h = health_now();
-    assert_true(
-        field_is(h, "output", "proxy:process: last response 0.5 s ago: dead"));
+    expect_output(h, "No response from proxy: last response 0.5 s ago: dead.");
     assert_int_equal(documents_http_status(h), 503);
+    json_decref(h);
+}
+
+static void
+test_documents_health_leads_with_a_stall_that_only_warns(void **state)
+{
+    json_t *h;
+
+    (void)state;
+    heard("plugin-vm1-a", 500,
+          PLUGIN_OF("{'phase': 'redirected', 'reason': 'cut', 'peer': 'h2'}",
+                    "{'stall_ms': 6000, 'oldest_inflight_ms': 6000}",
+                    LUN_STATUS));
+    heard("proxy", 500, PROXY);
+    h = health_now();
+    expect_output(h, "I/O to vm1 does not complete (6.0 s). Check the");
+    json_decref(h);
+    picture_heard(picture_find(&picture, "proxy"), NULL, "dead", NOW_MS);
+    h = health_now();
+    expect_output(h, "I/O to vm1 does not complete (6.0 s). No response from");
     json_decref(h);
 }
 
@@ -313,6 +341,7 @@ main(void)
         TEST(test_documents_status_tells_the_age_of_each_answer),
         TEST(test_documents_status_of_a_silent_process),
         TEST(test_documents_health_groups_checks_by_lun_and_aspect),
+        TEST(test_documents_health_leads_with_a_stall_that_only_warns),
         TEST(test_documents_health_tells_the_worst_first),
         TEST(test_documents_http_status_of_nothing_is_a_failure),
         TEST(test_documents_cluster_takes_a_fresh_word),

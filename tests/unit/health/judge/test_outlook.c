@@ -53,6 +53,11 @@ test_outlook_of_vms_that_wait(void **state)
            "the same initiator name.");
     expect("'route': {'phase': 'queueing'}, 'queue': {'stall_ms': 1500}, "
            "'peers': [" BLIND ", " GONE "], " LOST,
+           "All paths down for vmstore on every host that responds (c does "
+           "not). I/O is stalled (1.5 s). Check the array and the SAN "
+           "switches, and that no two hosts have the same initiator name.");
+    expect("'route': {'phase': 'queueing'}, 'queue': {'stall_ms': 1500}, "
+           "'peers': [" GONE "], " LOST,
            "All paths down for vmstore, and no peer has taken over (c: not "
            "connected). I/O is stalled (1.5 s). Restore this host's paths "
            "(detourctl paths) or a peer (detourctl peers).");
