@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "lun/iscsi/read_mark.h"
+#include "lun/iscsi/iscsi_receive.h"
 #include "lun/lun.h"
 
 #define NEXUS_MAX    LUN_PATH_MAX       /* ways that a device string names */
@@ -49,7 +49,7 @@ struct nexus_command {
     size_t got;    /* bytes of data that came */
 
     void *task; /* the library's own */
-    struct read_mark mark;
+    struct iscsi_reply reply;
 };
 
 /* nexus_paths - the ways to what the device string names; name them.

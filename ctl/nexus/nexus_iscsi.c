@@ -86,6 +86,7 @@ answered(struct iscsi_context *ctx, int status, void *data, void *opaque)
 
     (void)ctx;
     (void)data;
+    iscsi_reply_remove(&c->reply);
     c->task = NULL;
     if (status >= 0 && status <= 0xFF) {
         c->status = (uint8_t)status;
@@ -97,8 +98,8 @@ answered(struct iscsi_context *ctx, int status, void *data, void *opaque)
         if (task->residual_status == SCSI_RESIDUAL_UNDERFLOW)
             c->got -= task->residual < c->got ? task->residual : c->got;
     }
-    if (read_mark_take(&c->mark))
-        c->got = 0;
+    if (!c->writes)
+        c->got = MIN(c->got, c->reply.received);
     scsi_free_scsi_task(task);
     nexus_done(c, status >= 0 && status <= 0xFF ? 0 : -ENOLINK);
 }
@@ -129,8 +130,7 @@ send_scsi(const struct iscsi_path *p, struct nexus_command *c)
     };
 
     memcpy(out.cdb, c->cdb, c->cdb_len);
-    read_mark_put(&c->mark, &out);
-    c->task = iscsi_command_send(p, &out, answered, c);
+    c->task = iscsi_command_send(p, &out, &c->reply, answered, c);
     return c->task ? 0 : -ENOMEM;
 }
 
@@ -162,14 +162,16 @@ wants(const struct nexus *n)
                            .events = (short)iscsi_which_events(ctx)};
 }
 
-/* The callbacks of what is under way come when the context goes. */
+/* The callbacks of what is under way come when the context goes.  That includes
+ * a command that has failed by its response code. */
 static void
 serve(struct nexus *n, short events)
 {
     struct session *s = (struct session *)n;
     struct iscsi_path *p = &s->lun.paths[0];
 
-    if (iscsi_service(p->ctx, events) < 0) {
+    if (iscsi_receiver_service(p->receiver, events) ||
+        iscsi_receiver_has_failure(p->receiver)) {
         s->dead = true;
         iscsi_login_end(p);
     }

@@ -136,7 +136,7 @@ ended(struct iscsi_task *t, const struct sense_verdict *v,
                                  offsetof(struct iscsi_control, task));
     struct iscsi_path *p = c->path;
 
-    if (!v) {
+    if (!v || (t->abort == ISCSI_ABORT_FAILED && t->writes)) {
         aborted(p, c);
         return;
     }

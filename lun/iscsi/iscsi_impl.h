@@ -37,7 +37,7 @@
 #include "common/scoped.h"
 #include "lun/backend.h"
 #include "lun/disk/sense.h"
-#include "lun/iscsi/read_mark.h"
+#include "lun/iscsi/iscsi_receive.h"
 #include "lun/lun.h"
 
 _Static_assert(ISCSI_URL_PORTALS_MAX <= LUN_PATH_MAX,
@@ -131,6 +131,7 @@ enum iscsi_abort {
     ISCSI_ABORT_STALLED,   /* another path is to take it */
     ISCSI_ABORT_ABANDONED, /* its owner wants to know that it has ended */
     ISCSI_ABORT_TIMEOUT,
+    ISCSI_ABORT_FAILED, /* by its iSCSI response code */
 };
 
 /* The SCSI command of a request or control; the path's thread only. */
@@ -146,7 +147,7 @@ struct iscsi_task {
     uint64_t sent_ms, deadline_ms;
     bool writes;
     enum iscsi_abort abort;
-    struct read_mark mark;
+    struct iscsi_reply reply;
 };
 
 TAILQ_HEAD(iscsi_tasks, iscsi_task);
@@ -369,6 +370,7 @@ struct iscsi_path {
     /* the path's thread only */
     struct limit complaints; /* about requests, which a VM may send many of */
     struct iscsi_context *ctx;
+    struct iscsi_receiver *receiver; /* of ctx */
     int connect_status; /* of connecting, logging in, the ping; -1: not known */
     bool closing;       /* callbacks do nothing any more */
     char trouble[160];  /* why the session is to be given up; "" : it is not */
@@ -662,9 +664,10 @@ int iscsi_setup_mode(const struct lun_via *via);
 /* ---- iscsi_task.c: commands in flight; in the path's thread ------------- */
 
 /* iscsi_command_send - have libiscsi send it, without a deadline, and call cb
- * with the answer; NULL: it does not. */
+ * with the answer; NULL: it does not.  cb must call iscsi_reply_remove(). */
 struct scsi_task *iscsi_command_send(const struct iscsi_path *p,
                                      const struct iscsi_command *c,
+                                     struct iscsi_reply *reply,
                                      iscsi_command_cb cb, void *opaque);
 /* iscsi_task_send - send c as t, whose ended is set; -ENOMEM: it was not. */
 int iscsi_task_send(struct iscsi_path *p, struct iscsi_task *t,

@@ -137,6 +137,9 @@ iscsi_login_at(struct iscsi_path *p, const char *portal)
     p->connect_status = -1;
     if (iscsi_connect_async(p->ctx, portal, connected, p) != 0)
         return iscsi_path_trouble(p, "%s", iscsi_get_error(p->ctx));
+    p->receiver = iscsi_receiver_create(p->ctx);
+    if (!p->receiver)
+        return iscsi_path_trouble(p, "socket pair: %s", strerror(errno));
     err = set_socket_options(p);
     if (!err)
         err = iscsi_login_wait(p, network_ms(p), "connect");
@@ -232,6 +235,8 @@ iscsi_login_end(struct iscsi_path *p)
     p->closing = true;
     iscsi_destroy_context(p->ctx);
     p->ctx = NULL;
+    iscsi_receiver_destroy(p->receiver);
+    p->receiver = nullptr;
     p->closing = false;
 }
 

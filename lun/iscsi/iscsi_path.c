@@ -94,6 +94,15 @@ ask_tcp(const struct iscsi_path *p, uint64_t now_ms)
     return w;
 }
 
+static void
+service(struct iscsi_path *p, int revents)
+{
+    const char *why = iscsi_receiver_service(p->receiver, revents);
+
+    if (why)
+        iscsi_path_trouble(p, "%s", why);
+}
+
 int
 iscsi_path_poll(struct iscsi_path *p, uint64_t until_ms)
 {
@@ -111,8 +120,8 @@ iscsi_path_poll(struct iscsi_path *p, uint64_t until_ms)
     } else if (n > 0) {
         if (fds[0].revents)
             eventfd_read(p->fd, &count);
-        if (fds[1].revents && iscsi_service(p->ctx, fds[1].revents) < 0)
-            iscsi_path_trouble(p, "%s", iscsi_get_error(p->ctx));
+        if (fds[1].revents)
+            service(p, fds[1].revents);
     }
     if (p->lun->stopping)
         iscsi_path_trouble(p, "closed");
@@ -210,9 +219,8 @@ probe(struct iscsi_path *p, uint64_t now_ms)
 void
 iscsi_path_flush(struct iscsi_path *p)
 {
-    if (iscsi_which_events(p->ctx) & POLLOUT &&
-        iscsi_service(p->ctx, POLLOUT) < 0)
-        iscsi_path_trouble(p, "%s", iscsi_get_error(p->ctx));
+    if (iscsi_which_events(p->ctx) & POLLOUT)
+        service(p, POLLOUT);
 }
 
 /* ---- serving ------------------------------------------------------------ */

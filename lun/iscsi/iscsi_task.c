@@ -11,11 +11,12 @@
  *      A write then waits until the session is fenced (iscsi_fence.c).
  *
  * A command that is believed lost is never sent again without 2 or 3: it may
- * only be slow, and would then land on top of newer data.
+ * only be slow, and would then land on top of newer data.  The same goes for a
+ * command that fails by its iSCSI response code, which does not complete it.
  *
  * Everything here runs in the path's thread, without the lock.
  *
- * source:  RFC 7143 11.5 and 11.6; SAM-5 5.6 and 7.2
+ * source:  RFC 7143 11.4.3, 11.5 and 11.6; SAM-5 5.6 and 7.2
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -263,10 +264,14 @@ take_news(const struct iscsi_task *t, const struct sense_verdict *v)
                pthread_cond_broadcast(&l->changed));
 }
 
+/* Only a range of blocks has a fixed length. */
 static bool
 lacks_data(const struct iscsi_task *t, const struct scsi_task *scsi)
 {
-    return read_mark_take(&t->mark) &&
+    size_t least = scsi->cdb[0] == SCSI_OPCODE_READ16 ? t->reply.len
+                                                      : MIN(t->reply.len, 1);
+
+    return t->reply.received < least &&
            (scsi->residual_status != SCSI_RESIDUAL_UNDERFLOW ||
             scsi->residual == 0);
 }
@@ -292,6 +297,8 @@ completed(struct iscsi_task *t, int status, const struct scsi_task *scsi)
 static void
 ended(struct iscsi_context *ctx, int status, void *data, void *opaque)
 {
+    static const struct sense_verdict failed = {
+        SENSE_RETRY, -EIO, 0, "target failure (iSCSI response code)"};
     struct iscsi_task *t = opaque;
     struct iscsi_path *p = t->path;
     struct scsi_task *scsi = t->scsi;
@@ -301,10 +308,13 @@ ended(struct iscsi_context *ctx, int status, void *data, void *opaque)
     (void)data;
     t->scsi = NULL;
     TAILQ_REMOVE(&p->tasks, t, link);
+    iscsi_reply_remove(&t->reply);
     if (p->abort.task == t)
         p->abort.task = NULL;
     if (p->closing)
         ; /* it counts as still in the target */
+    else if (aborted && t->abort == ISCSI_ABORT_FAILED)
+        t->ended(t, &failed, scsi);
     else if (aborted)
         t->ended(t, NULL, NULL);
     else if (status > 0xFF)
@@ -318,7 +328,7 @@ ended(struct iscsi_context *ctx, int status, void *data, void *opaque)
 
 struct scsi_task *
 iscsi_command_send(const struct iscsi_path *p, const struct iscsi_command *c,
-                   iscsi_command_cb cb, void *opaque)
+                   struct iscsi_reply *reply, iscsi_command_cb cb, void *opaque)
 {
     struct iscsi_data out = {.size = c->len, .data = c->data};
     struct scsi_task *task = scsi_create_task(
@@ -326,6 +336,7 @@ iscsi_command_send(const struct iscsi_path *p, const struct iscsi_command *c,
 
     if (!task)
         return NULL;
+    /* Without a buffer, libiscsi refuses the receiver's empty Data-In PDUs. */
     if ((c->dir == SCSI_XFER_READ &&
          scsi_task_add_data_in_buffer(task, (int)c->len, c->data) != 0) ||
         iscsi_scsi_command_async(p->ctx, p->number, task, cb,
@@ -334,6 +345,12 @@ iscsi_command_send(const struct iscsi_path *p, const struct iscsi_command *c,
         scsi_free_scsi_task(task);
         return NULL;
     }
+    *reply = (struct iscsi_reply){
+        .tag = task->itt,
+        .data = c->data,
+        .len = c->dir == SCSI_XFER_READ ? c->len : 0,
+    };
+    iscsi_receiver_add(p->receiver, reply);
     return task;
 }
 
@@ -341,8 +358,7 @@ int
 iscsi_task_send(struct iscsi_path *p, struct iscsi_task *t,
                 const struct iscsi_command *c)
 {
-    read_mark_put(&t->mark, c);
-    t->scsi = iscsi_command_send(p, c, ended, t);
+    t->scsi = iscsi_command_send(p, c, &t->reply, ended, t);
     if (!t->scsi)
         return -ENOMEM;
     t->path = p;
@@ -426,6 +442,8 @@ next_to_abort(struct iscsi_path *p, uint64_t now_ms)
     struct iscsi_task *t;
 
     TAILQ_FOREACH(t, &p->tasks, link) {
+        if (t->reply.failure != 0)
+            iscsi_task_abort(t, ISCSI_ABORT_FAILED);
         if (now_ms >= t->deadline_ms)
             iscsi_task_abort(t, ISCSI_ABORT_TIMEOUT);
         if (t->abort != ISCSI_ABORT_NONE)
@@ -443,6 +461,9 @@ begin_abort(struct iscsi_path *p, struct iscsi_task *t)
         !iscsi_reserve_aborts(p->lun)) {
         if (t->abort == ISCSI_ABORT_TIMEOUT)
             iscsi_path_trouble(p, "a write timed out");
+        else if (t->abort == ISCSI_ABORT_FAILED)
+            iscsi_path_trouble(p, "a write failed with iSCSI response %02Xh",
+                               t->reply.failure);
         else if (t->abort == ISCSI_ABORT_ABANDONED)
             LOCKED(&p->lun->lock,
                    iscsi_path_drop_locked(p, ISCSI_RENEW,

@@ -249,7 +249,7 @@ check_fails "after a stop the recorded WWID protects it" 'the LUN is disk in' \
     prove --config "$DIR/with.conf" --overwrite "$device"
 check "its data are unchanged" cmp "$DIR/served.1" "$DIR/before"
 
-# libiscsi reports a failure by the response code as a success.
+# A read can fail without a SCSI status that says so.
 array_up unread
 printf x | dd of="$DIR/unread.1" bs=1 seek=65535 conv=notrunc status=none
 cp "$DIR/unread.1" "$DIR/before"
@@ -262,6 +262,10 @@ for answer in "op=read residual=512" "op=read response=1" "op=pr-in response=1";
         prove "${overwrite[@]}" "$device"
     check "which is as it was" cmp "$DIR/unread.1" "$DIR/before"
 done
+
+array_up unwritten "rule op=flush response=1 status=good residual=0 do=no"
+check_fails "a flush that fails by its response code is no pass" 'skip: flush' \
+    prove "$device"
 
 # A killed proof leaves keys.  One of them looks foreign once each path was checked.
 array_up late "rule name=reserve op=pr-out sa=1 hold=before do=no"

@@ -264,7 +264,8 @@ static inline struct lun_io *
 random_io(struct host *h, unsigned slot, char *model, unsigned *seed)
 {
     uint32_t part = MODEL_SIZE / DEPTH;
-    uint64_t offset = slot * part + 512 * ((uint64_t)rand_r(seed) % 256);
+    uint64_t offset =
+        (uint64_t)slot * part + 512 * ((uint64_t)rand_r(seed) % 256);
     uint64_t count = 512 * (1 + (uint64_t)rand_r(seed) % 256);
     enum lun_op op = (enum lun_op)(rand_r(seed) % 5);
     struct lun_io *io;
@@ -346,7 +347,7 @@ lose_writes(struct host *h, struct lun_tally *t, int byte)
     unsigned back = 0;
 
     for (unsigned i = 0; i < MANY; i++) {
-        struct lun_io *io = make_io(h, LUN_WRITE, i * BLOCK, BLOCK);
+        struct lun_io *io = make_io(h, LUN_WRITE, (uint64_t)i * BLOCK, BLOCK);
 
         memset(io->data, byte, BLOCK);
         io->tally = t;

@@ -117,6 +117,7 @@ test_fence_is_believed_only_when_it_was_done(void **state)
         "op=pr-out sa=5 count=1 do=yes abort=none sense=1/17/01 format=71",
         "op=pr-out sa=5 count=1 do=yes abort=none sense=none",
         "op=pr-out sa=5 count=1 do=yes abort=none sense=b/44/00",
+        "op=pr-out sa=5 count=1 do=yes abort=none response=01",
         /* nothing was done */
         "op=pr-out sa=5 count=1 do=no sense=1/17/01 format=71",
         "op=pr-out sa=5 do=no sense=3/0c/00 format=73",
