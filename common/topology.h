@@ -13,9 +13,9 @@ struct topology {
     uint32_t minimum;  /* I/O size without a penalty, such as a RAID chunk */
 };
 
-/* The NBD export description on the plugin's own socket, with these values;
- * 0.4.0 lacks the last.  It also promises that open connections accept requests
- * for a LUN that has grown or become writable. */
+/* The NBD export description on the plugin's own socket, with these values.
+ * It also promises that open connections accept requests for a LUN that has
+ * grown or become writable. */
 #define TOPOLOGY_DESCRIPTION                                                   \
     "detour physical=%u optimal=%u discard=%u minimum=%u"
 

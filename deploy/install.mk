@@ -5,12 +5,6 @@ PLUGINDIR = $(DESTDIR)$(shell pkg-config --variable=plugindir nbdkit)
 SBINDIR  ?= $(PREFIX)/sbin
 SHARE     = $(DESTDIR)$(PREFIX)/share
 SITE_TEST = $(PREFIX)/libexec/detour/site-test
-# Installed paths keep working: OLD:NEW, for pages of earlier releases.
-MOVED     = arrays:san multipath:san devices:attaching-vms status:api \
-            failures:guarantees scale:operations performance:operations \
-            comparison:overview high-availability:troubleshooting \
-            adoption:libvirt install:libvirt pacemaker:libvirt \
-            design:internals/design fencing:internals/fencing code:internals/code
 # Scripts that print the version: installed, they report the commit as well.
 STAMPED   = $(SBINDIR)/detour-pki $(SBINDIR)/detour-move-vm $(SBINDIR)/detour-fix-pool \
             $(SITE_TEST)/detour-site-test \
@@ -34,8 +28,6 @@ install: all
 	  $(SHARE)/man/man$${page##*.}/$${page##*/}; done
 	deploy/install-manual $(SHARE)/doc/detour
 	install -m 644 -t $(SHARE)/doc/detour LICENSE
-	for page in $(MOVED); do echo "See [$${page#*:}.md]($${page#*:}.md)." | \
-	  install -m 644 /dev/stdin $(SHARE)/doc/detour/docs/$${page%:*}.md; done
 	deploy/install-units "$(DESTDIR)" "$(PREFIX)" "$(SBINDIR)"
 	sed -i 's/$(subst .,\.,$(VERSION))/$(REPORTED)/' $(addprefix $(DESTDIR),$(STAMPED))
 

@@ -693,18 +693,6 @@ misused(const char *why)
     return 2;
 }
 
-/* As in detour.conf.  Released versions also allow a leading '_' or '-'. */
-static bool
-is_name(const char *name)
-{
-    char copy[CONFIG_NAME_MAX + 2];
-
-    snprintf(copy, sizeof copy, "%s", name);
-    if (copy[0] == '_' || copy[0] == '-')
-        copy[0] = 'x';
-    return config_value_is_name(copy);
-}
-
 /* A mistake in the configuration must not keep an existing device from being
  * reconnected, so it is only logged.  Without a usable file the state goes next
  * to the socket, where the plugin's units have their run directory.
@@ -787,9 +775,9 @@ main(int argc, char **argv)
     if (argc - optind != 1)
         return misused("exactly one LUN name is required");
     d.name = argv[optind];
-    if (!is_name(d.name))
-        return misused(
-            "NAME: up to 63 letters, digits, '.', '_' and '-'; no leading '.'");
+    if (!config_value_is_name(d.name))
+        return misused("NAME: a letter or digit, then up to 62 letters, "
+                       "digits, '.', '_' and '-'");
     log_init("detour-device", LOG_LEVEL_INFO);
     snprintf(d.mark, sizeof d.mark, "detour/%s", d.name);
     snprintf(socket, sizeof socket, "/run/detour/%s.nbd", d.name);

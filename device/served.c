@@ -188,7 +188,7 @@ read_description(struct nbd_handle *h, struct topology *t)
 {
     char *text = nbd_get_export_description(h);
     bool ours = text && sscanf(text, TOPOLOGY_DESCRIPTION, &t->physical,
-                               &t->optimal, &t->discard, &t->minimum) >= 3;
+                               &t->optimal, &t->discard, &t->minimum) == 4;
 
     free(text);
     return ours;

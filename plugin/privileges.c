@@ -4,12 +4,10 @@
 
 #include <libgen.h>
 #include <limits.h>
-#include <linux/capability.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "common/file/device_record.h"
 #include "common/file/shared.h"
 #include "common/log.h"
 #include "common/scoped.h"
@@ -39,17 +37,12 @@ read_sysctl(const char *path)
 static const char *
 ublk_needs_root(const struct parameters *p, const struct user *u)
 {
-    pid_t device = device_record_writer(p->config->rundir, p->lun_name);
-
     if (p->vhost ||
         (p->lun->driver != CONFIG_DRIVER_UBLK && !has_ublk_device(p->lun_name)))
         return NULL;
     if (read_sysctl("/proc/sys/kernel/io_uring_disabled") == 1 &&
         read_sysctl("/proc/sys/kernel/io_uring_group") != (long)u->gid)
         return "ublk needs io_uring: set kernel.io_uring_group";
-    if (device > 0 && !user_is_capable(device, 1U << CAP_CHOWN))
-        return "detour-device lacks CAP_CHOWN, as in 0.3.0: upgrade and "
-               "restart it";
     return NULL;
 }
 

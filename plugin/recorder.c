@@ -155,7 +155,6 @@ run(void *unused)
 void
 recorder_init(const struct parameters *p, const char *control_path)
 {
-    struct stat control, stamped;
     struct stamp s = {0};
     SCOPED_FD fd = -1;
 
@@ -169,13 +168,7 @@ recorder_init(const struct parameters *p, const char *control_path)
         return;
     }
     fd = shared_open(stamp_path, O_RDONLY, 0);
-    /* A newer socket is that of a release which writes no stamps. */
-    if (fd >= 0 && fstat(fd, &stamped) == 0 &&
-        lstat(control_path, &control) == 0 &&
-        control.st_mtime <= stamped.st_mtime &&
-        (stamped.st_size == sizeof s ||
-         stamped.st_size == offsetof(struct stamp, incident.reason_ms)) &&
-        read(fd, &s, sizeof s) == stamped.st_size &&
+    if (fd >= 0 && read(fd, &s, sizeof s) == sizeof s &&
         s.ran_ms <= clock_real_ms())
         incident_inherit(&s.incident, s.ran_ms,
                          restarts_has_crashed(control_path));

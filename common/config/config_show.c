@@ -97,15 +97,10 @@ show_source(const struct shower *s, const struct config_section *section,
 }
 
 /* Only detour-device reads driver and ublk_deep, so a change needs no reload.
- * Nor can a reload change ublk_threads.
- * Two defaults are left out to keep the digest of older versions. */
+ * Nor can a reload change ublk_threads. */
 static bool
-is_in_digest(const struct config_key *k, const char *value)
+is_in_digest(const struct config_key *k)
 {
-    if (strcmp(k->name, "reserve") == 0)
-        return strcmp(value, "auto") != 0;
-    if (strcmp(k->name, "reconnect") == 0)
-        return strcmp(value, "yes") != 0;
     return strcmp(k->name, "driver") != 0 &&
            strcmp(k->name, "ublk_deep") != 0 &&
            strcmp(k->name, "ublk_threads") != 0;
@@ -128,7 +123,7 @@ show_section(const struct shower *s, const char *kind, size_t n,
 
         if (!f || fclose(f) == EOF || any < 0)
             fprintf(s->f, "# %s: out of memory\n", k->name);
-        else if (any > 0 && (s->text || is_in_digest(k, value))) {
+        else if (any > 0 && (s->text || is_in_digest(k))) {
             int column = fprintf(s->f, "%s = %s", k->name, value);
 
             if (s->text)

@@ -77,18 +77,6 @@ device_record_remove(const char *rundir, const char *name)
     unlink(path);
 }
 
-pid_t
-device_record_writer(const char *rundir, const char *name)
-{
-    struct flock lock = {.l_type = F_RDLCK};
-    char path[PATH_MAX];
-    SCOPED_FD fd = -1;
-
-    snprintf(path, sizeof path, RECORD_PATH, rundir, name);
-    fd = shared_open_trusted(path);
-    return fd >= 0 && fcntl(fd, F_GETLK, &lock) == 0 ? lock.l_pid : 0;
-}
-
 /* The nbd driver stores the device's name; for ublk it is in udev's file. */
 static bool
 still_exists(const char *sysroot, const struct device_record *r)

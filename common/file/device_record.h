@@ -49,10 +49,6 @@ int device_record_write(const char *rundir, const struct device_record *r,
 /* device_record_remove - the device no longer exists. */
 void device_record_remove(const char *rundir, const char *name);
 
-/* device_record_writer - the detour-device that runs for name, or 0.  That
- * process itself must not ask, because it would lose its lock. */
-pid_t device_record_writer(const char *rundir, const char *name);
-
 /* device_record_list - an array with an object for each device, sorted by name.
  * Each object has the strings of struct device_record, and "blocked": the device
  * has had no server for longer than a plugin's restart explains.

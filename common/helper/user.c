@@ -19,12 +19,11 @@
 static struct __user_cap_header_struct self = {_LINUX_CAPABILITY_VERSION_3, 0};
 
 bool
-user_is_capable(pid_t pid, uint32_t capabilities)
+user_is_capable(uint32_t capabilities)
 {
-    struct __user_cap_header_struct process = {self.version, pid};
     struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {0};
 
-    return syscall(SYS_capget, &process, sets) == 0 &&
+    return syscall(SYS_capget, &self, sets) == 0 &&
            (sets[0].effective & capabilities) == capabilities;
 }
 
@@ -44,7 +43,7 @@ user_find(struct user *u)
         return false;
     }
     /* A drop-in may have replaced the unit's list of capabilities. */
-    if (!user_is_capable(0, NEEDED)) {
+    if (!user_is_capable(NEEDED)) {
         log_warning("running as root, because changing to the user %s needs "
                     "CAP_SETUID, CAP_SETGID and CAP_CHOWN",
                     name);

@@ -18,9 +18,8 @@ struct user {
     gid_t gid;
 };
 
-/* user_is_capable - does a process (0: this one) have all of these bits
- * 1 << CAP_*? */
-bool user_is_capable(pid_t pid, uint32_t capabilities);
+/* user_is_capable - does this process have all of these bits 1 << CAP_*? */
+bool user_is_capable(uint32_t capabilities);
 
 /* user_find - look up the user that USER_VARIABLE names.
  *

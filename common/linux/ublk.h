@@ -121,7 +121,7 @@ struct ublk_request {
 #define UBLK_EXPORT "ublk/%u/%u/%u"
 
 /* A device with at least this depth is deep: it has UBLK_USER_COPY.  The driver
- * refuses UBLK_FETCH from a server that assumes otherwise, as 0.3.0 does. */
+ * refuses UBLK_FETCH from a server that assumes otherwise. */
 #define UBLK_DEEP 1024
 
 #endif

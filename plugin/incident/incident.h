@@ -18,7 +18,6 @@ struct incident {
     uint64_t absent_ms; /* since when no plugin has served; 0: one does */
     char cause[192];
     char peers[128], fenced[128]; /* names of hosts, joined by commas */
-    /* Older releases end here. */
     uint64_t reason_ms; /* how long the longest reason to wait lasted */
     char reason[32];    /* its name; or "" */
 };

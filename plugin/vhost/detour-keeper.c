@@ -35,8 +35,8 @@ release(const char *why)
     store_take(&store, STORE_CONNECTION, NULL);
 }
 
-/* Such as a plugin of 0.3.0, which needs the VM to reconnect.  A plugin that
- * can use a keeper connects to it before it answers anybody. */
+/* A plugin that cannot connect to our socket needs the VM to reconnect.  Any other
+ * plugin connects before it answers anybody. */
 static bool
 is_served_without_us(int listener)
 {

@@ -29,7 +29,7 @@ is "it describes this version" \
 is "a name is needed" "$(run | sed -n '1p;$p')" \
     $'detour-device: exactly one LUN name is required\n2'
 is "of which a file can be made" "$(run ../vm7 | sed -n '1p;$p')" \
-    $'detour-device: NAME: up to 63 letters, digits, \'.\', \'_\' and \'-\'; no leading \'.\'\n2'
+    $'detour-device: NAME: a letter or digit, then up to 62 letters, digits, \'.\', \'_\' and \'-\'\n2'
 is "a dot is allowed, as in detour.conf" "$(run --end nobody.has-this)" 0
 is "an unknown driver is refused" "$(run --driver loop vm7 | sed -n '$p')" 2
 is "--end without a device is no mistake" "$(run --end nobody-has-this)" 0

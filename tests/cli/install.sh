@@ -39,7 +39,7 @@ before=$(there)
 check "make install" to_root install
 is "with the licence and the manual" \
     "$(there | grep -cE '/doc/detour/(LICENSE|README.md|docs/libvirt.md)$')" 3
-is "pages that have moved point to pages that exist" \
+is "the installed pages link to pages that exist" \
     "$(python3 tests/lib/manual.py - links "$dir"/root/usr/local/share/doc/detour/docs/*.md 2>&1)" ""
 version=$("$dir/root/usr/local/sbin/detourctl" --version | cut -d' ' -f2)
 for program in "$dir"/root/usr/{sbin,local/sbin,local/lib/nagios/plugins}/*detour*; do

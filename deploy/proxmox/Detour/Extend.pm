@@ -81,7 +81,7 @@ sub extend {
         call($_, 'check_empty', $lun, $link) for grep { is_on_node($storage, $_) } @nodes;
     }
     printf "LUN %s: WWID %s, %s\n", $lun, wwid_of($link), $is_member ? "in volume group $group" : 'no data or user found';
-    # Scripts for earlier releases give no answer.
+    # A script has no terminal, and gives no answer.
     follow_plan(
         { %$options, yes => $options->{yes} || !-t STDIN }, "Add it to storage $name?", sub { 'To continue, repeat this command.' },
         ["Start detour for $lun on " . join(', ', @nodes), sub { each_node(\@nodes, sub { start_lun(@_, $lun, $argument) }) }],

@@ -102,7 +102,7 @@ destroy_at(const char *address)
 {
     int err;
 
-    if (!user_is_capable(0, 1U << CAP_NET_ADMIN))
+    if (!user_is_capable(1U << CAP_NET_ADMIN))
         skip_because("needs root");
     has_destroy = true;
     err = connection_close("sdb", log_in(address));

@@ -53,7 +53,7 @@ detour_restart_plugins: true
 
 # The CA, on the control node.  The role creates it; back it up.  Empty: you put
 # ca-cert.pem, ca-crl.pem, cert.pem and key.pem into /etc/detour yourself.
-# Ansible reads no hidden directory as inventory.  Until 0.2.0 it had no dot.
+# Ansible reads no hidden directory as inventory.  An existing CA may lack the dot.
 detour_pki_dir: >-
   {{ inventory_dir }}/{{ '' if (inventory_dir ~ '/detour-pki/ca-cert.pem') is exists else '.' }}detour-pki
 

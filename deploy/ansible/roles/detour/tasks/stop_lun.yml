@@ -44,7 +44,7 @@
       when: volumes | length > 0
 
     # "pending" is as old as the plugin's last reading of the keys.  A host without
-    # paths, or with detourctl 0.4.0, cannot ask the array, and exits with 2.
+    # paths cannot ask the array, and exits with 2.
     - name: Refuse a reservation that the plugin has not noticed
       ansible.builtin.command: detourctl unreserve --dry-run {{ detour_lun.name }}
       register: detour_reservation
