@@ -47,10 +47,14 @@ is "an upgrade restarts what VMs do not notice" \
         rpm --query --package --scripts "$p" | grep '^restart'
     done | xargs)" "restart detour-health.service restart detour-proxy.service"
 is "nothing ends the plugin of a VM" \
-    "$(query nbdkit-detour-plugin --scripts | grep -E '^[^#]*(stop|restart|--now)')" ""
+    "$(query nbdkit-detour-plugin --scripts | grep -vxFf deploy/check-upgrade |
+        grep -E '^[^#]*(stop|restart|--now)')" ""
 is "each package checks before its removal" "$(for p in nbdkit-detour-plugin detour-{proxy,health,tools}; do
     query "$p" --queryformat '%{PREUN}' | head -n 1 | grep -c check-removal
 done | xargs)" "1 1 1 1"
+is "and before an upgrade" "$(for p in nbdkit-detour-plugin detour-{proxy,health,tools,site-test}; do
+    [[ $(query "$p" --queryformat '%{PREIN}') == "$(<deploy/check-upgrade)" ]] || echo "$p"
+done)" ""
 is "a running site test keeps its package" \
     "$(query detour-site-test --queryformat '%{PREUN}' | grep -c -- '-d /run/detour-site-test')" 1
 
