@@ -1,12 +1,11 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# The CPU time of a host whose LUNs get one request every 5 s, beside the build e087deae.
+# The CPU time of a host whose LUNs get one request every 5 s, beside the last release.
 #
 # Usage: quiet.sh [files|iscsi|kernel] - by default each in turn
 #
 # Hosts a and b each run a proxy, the health service and a plugin for each of BENCH_LUNS (40)
-# LUNs.  Host c runs only a proxy.  The whole cluster runs one version and then the other,
-# because an older peer keeps a proxy at its full rate.
+# LUNs.  Host c runs only a proxy.  The whole cluster runs one version and then the other.
 # The result is the mean of a and b over BENCH_QUIET_S (30) seconds.  A host on dm-multipath is
 # emulated, so it is measured from outside, less what it uses without detour.
 # QUIET_TREE names a tree in which the release is already built.
@@ -21,9 +20,9 @@ LAB_BACKEND=${kind/files/iscsi} LAB_SOCKET=loop LAB_LUN_SIZE=16M LAB_LUN_CONFIG=
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../lib/lab.sh"
 [[ $kind =~ ^(files|iscsi|kernel)$ ]] || bail_out "usage: $0 [files|iscsi|kernel]"
-RELEASE=e087deae RELEASE_TREE=${QUIET_TREE:-$BUILD/bench/release-e087deae} RELEASE_CFLAGS=
 # shellcheck source=tests/lib/release.sh
 . "$LAB_LIB/release.sh"
+RELEASE_TREE=${QUIET_TREE:-$BUILD/bench/release-$RELEASE} RELEASE_CFLAGS=
 release_needed
 lab_enter "$@"
 LAB_LUN=lun1 LAB_FENCE=pr LAB_TGTD=(tgtd --nr_iothreads 1)

@@ -94,10 +94,10 @@ start_proxy() {
 # Fault scripts use the .fast socket, as VMs should; LAB_SOCKET=nbdkit: nbdkit's.
 [[ $(realpath -- "$0") != "$LAB_TOP"/tests/fault/* ]] || : "${LAB_SOCKET=loop}"
 
-# start_keeper HOST [CLIENT] - unless it runs, or that release has none.
+# start_keeper HOST [CLIENT] - unless it runs.
 start_keeper() {
     local name=keeper-$1-${2-vm} path=$LAB_RUN/$1/${2-vm}.vhost
-    [[ -x $BUILD/detour-keeper ]] && ! running "$name" || return 0
+    ! running "$name" || return 0
     rm -f "$path-keeper"
     lab_start "$name" "$1" "$BUILD/detour-keeper" "$path"
     eventually in_host "$1" test -S "$path-keeper" || lab_failed "keeper of $1 does not start"

@@ -7,7 +7,6 @@
 # MACHINE_SUITE names another Debian release, such as trixie.
 
 MACHINE_CACHE=$LAB_TOP/build/debian${MACHINE_SUITE:+-$MACHINE_SUITE}
-MACHINE_ALSO=() # packages of Debian that a script's machines will install too
 
 # machine_packages - make deb, unless they are newer than all that they are made of.
 # This and the functions below return a status for set_up.
@@ -108,11 +107,10 @@ machines_with() {
 machine_fetch() {
     local root=$MACHINE_CACHE/root
     (($# > 0)) || return 0
-    # shellcheck disable=SC2016 # $@ is the inner shell's
     rm -rf "$root/packages" && mkdir "$root/packages" &&
         cp "$@" "$root/packages" &&
         machine_chroot "$root" sh -c 'apt-get --quiet --yes --no-install-recommends \
-            --download-only install /packages/*.deb "$@"' sh "${MACHINE_ALSO[@]}"
+            --download-only install /packages/*.deb'
 }
 
 # machine_cgroup HOST - in a shared control group, one machine's systemd would wait for

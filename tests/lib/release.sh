@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# An earlier release, built from the git history, for tests of mixed versions.
+# The last release, built from the git history, for tests of mixed versions.
 # shellcheck shell=bash
 #
 #   RELEASE=COMMIT     another one than the last
 #   RELEASE_TREE=DIR   where it is built, or already was
 #   RELEASE_CFLAGS=    optimized as users build it
 
-RELEASE=${RELEASE:-8cf741fc}
+RELEASE=${RELEASE:-55dcb00f}
 export RELEASE_TREE=${RELEASE_TREE:-$LAB_TOP/build/release-$RELEASE}
 
 # release_needed - before lab_enter: builds it once, or skips the test.

@@ -7,10 +7,10 @@
 # LUN 1 has the host's volume group, in a libvirt pool that names its device.  LUN 2 is
 # a guest's disk, with a volume group and a label, behind skip_kpartx.
 # Timeline: a reboot; the packages and init; a reboot; the undo and the removal; a reboot.
-# FROM_RELEASE=COMMIT sets the host up with that release first.  DRIVER=nbd tests that driver.
+# FROM_RELEASE=1 sets the host up with the last release first.  DRIVER=nbd tests that driver.
 
 LAB_BACKEND=kernel KERNEL_UBLK=1 LAB_LUN_SIZE=128M PATIENCE_MS=${PATIENCE_MS:-180000}
-MACHINE_SUITE=trixie RELEASE=${FROM_RELEASE-}
+MACHINE_SUITE=trixie
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../../lib/lab.sh"
 # shellcheck source=tests/lib/servers.sh
@@ -19,8 +19,7 @@ MACHINE_SUITE=trixie RELEASE=${FROM_RELEASE-}
 . "$LAB_LIB/release.sh"
 if [[ ! ${LAB_DIR-} ]]; then
     set_up machine_packages
-    [[ ! ${FROM_RELEASE-} || -d $RELEASE_PACKAGES/build/deb ]] ||
-        set_up packages_from "$RELEASE_PACKAGES" < <(release_tarball)
+    [[ ! ${FROM_RELEASE-} ]] || set_up release_old_packages
 fi
 SERVER_KIND=libvirt SERVER_ALSO=(libvirt-clients libvirt-daemon-driver-storage-logical)
 servers_enter "$@"
@@ -121,14 +120,7 @@ printf '%s\n' '[lun guest]' "device = ${own[2]}" "$LAB_LUN_CONFIG" >>"$(server_r
 sed -i '/^reserve/d; /^\[lun /a reserve = never' "$(server_root a)/etc/detour/detour.conf"
 step "detour is set up" "$(init); systemctl enable --now $UNITS
     udevadm wait --settle --timeout 120 /dev/detour/{$LAB_LUN,guest-part2}; $(init)"
-if [[ ${FROM_RELEASE-} ]]; then
-    check "that release activates the guest's volume" eventually server a "test -b /dev/guest/root"
-    install_from "$BUILD/deb"
-    is "after the upgrade, check reports both partitions and the pool" "$(findings)" \
-        "guest-disk-exposed guest-disk-exposed libvirt-pool"
-    step "its advice is followed" "detour-fix-pool san
-        vgchange -an guest; detourctl init --yes --undo guest; $(init)"
-fi
+[[ ! ${FROM_RELEASE-} ]] || install_from "$BUILD/deb"
 is_on "${DRIVER:-ublk}"
 is "check reports nothing about them" "$(findings)" ""
 step "libvirt restarts" "systemctl restart libvirtd"

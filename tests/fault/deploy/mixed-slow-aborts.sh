@@ -1,12 +1,12 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: long; needs: kernel-hosts
-# Host a runs the last build that takes a new key before it ends its old writes, and b runs
-# this one.  The array holds a write, and the abort waits for it.
+# Host a runs the last release, and b runs this code.  The array holds a write, and the
+# abort waits for it.
 #
 # Goal: each host fences the other safely, also when a has an old plugin and a new proxy.
 
-LAB_BACKEND=kernel RELEASE=${RELEASE:-a64f45e1}
+LAB_BACKEND=kernel
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../../lib/lab.sh"
 # shellcheck source=tests/lib/release.sh

@@ -5,7 +5,7 @@
 #
 # Goal: whatever holds a peer's or a VM's connection is not root and has no capability.
 # VMs get no error.
-# Timeline: a is upgraded from 0.3.0, and fails over while its plugin is
+# Timeline: a is upgraded from the last release, and fails over while its plugin is
 # still old.  Its helpers are killed, and the LUN grows.  a is rolled back, and fails
 # over while its plugins are still new.
 
@@ -14,7 +14,6 @@ LAB_BACKEND=kernel KERNEL_UBLK=1 LAB_LUN_SIZE=64M PATIENCE_MS=180000
 . "$(dirname "$0")/../../lib/lab.sh"
 # shellcheck source=tests/lib/servers.sh
 . "$LAB_LIB/servers.sh"
-RELEASE=${RELEASE:-7092e02c}
 # shellcheck source=tests/lib/release.sh
 . "$LAB_LIB/release.sh"
 release_needed
@@ -78,7 +77,7 @@ for h in a b; do
 done
 sed -i '/^fence/a driver = ublk' "$(server_root b)/etc/detour/detour.conf"
 check "b starts" server b "systemctl start detour-proxy detour-device@$LAB_LUN"
-check "a gets 0.3.0" server_install a "$RELEASE_TREE" build
+check "a gets the last release" server_install a "$RELEASE_TREE" build
 check "and starts" server a "systemctl start detour-device@$LAB_LUN"
 ((TAP_FAILED == 0)) || lab_failed "the cluster does not start"
 check "the LUN is reserved" eventually is_reserved
@@ -96,7 +95,7 @@ is "no holder of a connection has privileges" "$(server_holders a)" \
     "$(printf '%s detour none\n' detour-{keeper@vm,plugin@$LAB_LUN,proxy,vhost@vm})"
 is "nor with ublk" "$(server_holders b | xargs)" "detour-plugin@$LAB_LUN detour none detour-proxy detour none"
 check "whose device has its name" in_host b test -b "$DEVICE"
-is "the sockets have the groups and modes of earlier releases" \
+is "the sockets have the groups and modes of the last release" \
     "$(server a "cd /run/detour; stat -c %G:%a $LAB_LUN.{nbd,fast} vm.vhost{,-nbd} proxy.sock" | xargs)" \
     "kvm:660 kvm:660 kvm:660 kvm:755 detour:660"
 

@@ -2,12 +2,11 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: long; needs: kernel-hosts
 # Host a is upgraded or rolled back while it owes a fence: Linux has failed a write that
-# the array holds on a dead path.  No peer has a path.  The old build is the last one
-# without a ledger.
+# the array holds on a dead path.  No peer has a path.
 #
 # Goal: the fence stays owed, and a writes again only when its slow abort has ended.
 
-LAB_BACKEND=kernel RELEASE=${RELEASE:-a64f45e1}
+LAB_BACKEND=kernel
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../../lib/lab.sh"
 # shellcheck source=tests/lib/release.sh
@@ -52,7 +51,7 @@ BUILD=$OLD start_hosts
 in_outage "an upgrade" "$NEW"
 in_outage "a rollback" "$OLD"
 in_outage "an upgrade of the proxy alone" "$NEW" proxy
-in_outage "an upgrade of the plugin, with a ledger from before the rollback," "$NEW" plugin
+in_outage "an upgrade of the plugin" "$NEW" plugin
 in_outage "a rollback of the proxy alone" "$OLD" proxy
 
 recover
@@ -71,5 +70,5 @@ upgrade_proxy_first() {
 }
 slow_abort a upgrade_proxy_first
 overwrite a
-newer_data_stays "a first upgrade after the dead path's disk is gone"
+newer_data_stays "an upgrade without a ledger, after the dead path's disk is gone"
 lab_end

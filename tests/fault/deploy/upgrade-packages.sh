@@ -3,7 +3,7 @@
 # tier: deploy; needs: root namespaces
 # Packages from the tarball of "make dist" replace those of the last release under
 # load, and are rolled back, with the commands of docs/upgrade.md.  Then
-# one host is upgraded again.
+# one host is upgraded again, and the other one pretends to have a release that is too old.
 #
 # Goal: no VM sees an error.  After each host's turn, its processes have the new
 # version, and its VM can be redirected through the host of the other version.
@@ -39,9 +39,6 @@ versions() {
 turn() {
     offer "$1" "$3"
     check "$1 gets $4" machine "$1" bash -exc "cd /root && $(upgrade_commands "${5-}")"
-    [[ $4 != 0.[123].* ]] || check "root gets the directories back" machine "$1" sh -ec \
-        "systemctl stop 'detour-keeper@*'; chown -hR root /run/detour /var/lib/detour
-        rm -f /var/lib/detour/*.boot"
     expect_io "$1"
     check "detourctl status succeeds" within 30000 machine "$1" detourctl status
     is "plugin and proxy run that version" "$(versions "$1")" "$4 $4"
@@ -85,9 +82,6 @@ turn b a "$new" "$(<"$new/.version")"
 hook=/etc/libvirt/hooks/qemu.d/detour
 machine a sh -c "mkdir -p ${hook%/*} && ln -s /usr/sbin/detour-vm-hook $hook"
 turn a b "$old" "$old_version" --allow-downgrades
-if [[ $old_version == 0.[12].* ]]; then # these may lack the link's target
-    check "the rollback replaces libvirt's link, which could dangle" machine a test ! -L $hook
-fi
 check "libvirt's hook runs after the rollback" machine a $hook vm stopped end -
 turn b a "$old" "$old_version" --allow-downgrades
 turn a b "$new" "$(<"$new/.version")"
@@ -95,5 +89,22 @@ turn a b "$new" "$(<"$new/.version")"
 for h in "${LAB_HOSTS[@]}"; do
     expect_no_error "$h"
 done
+
+# shellcheck disable=SC2016 # for dpkg-query
+installed() { machine b dpkg-query --show --showformat '${db:Status-Abbrev}${Version}\n' '*detour*' | sort -u; }
+upgrade_b() { machine b sh -c 'apt-get --yes --no-install-recommends install /root/build/deb/*.deb' 2>&1; }
+offer b "$new"
+before=$(installed)
+printf '%s\n' '#!/bin/sh' 'echo detourctl 0.5.0' >"$LAB_DIR/machine-b/root/usr/sbin/detourctl"
+said=$(upgrade_b)
+is "an upgrade from below 0.6.0 fails while units run" $? 100
+is "and changes no package" "$(installed)" "$before"
+is "the units keep running" "$(machine b systemctl is-active "${units[@]}" | uniq)" active
+lab_kill vm-b TERM
+check "the message's command stops them" machine b sh -ec \
+    "$(grep -m 1 -o 'systemctl stop detour-[^[:cntrl:]]*' <<<"$said" || echo false)"
+check "the upgrade then succeeds" upgrade_b
+is "and installs all packages" "$(installed)" \
+    "ii $(dpkg-deb --field "$new"/build/deb/detour-tools_*.deb Version)"
 machines_off
 lab_end

@@ -14,8 +14,6 @@
 # shellcheck source=tests/lib/release.sh
 . "$LAB_LIB/release.sh"
 LAB_HOSTS=(a b)
-# shellcheck disable=SC2034 # for machines.sh
-MACHINE_ALSO=(libinih1) # for RELEASE=b65dcf5
 
 release_needed
 if [[ ! ${LAB_DIR-} ]]; then

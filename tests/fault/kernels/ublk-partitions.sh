@@ -5,7 +5,7 @@
 #
 # Goal: the plugins are not root, the partitions exist, the LUN's own device is busy
 # while it is in use, and a verifying guest on each host gets no error.
-# Timeline: a starts with 0.3.0 and is upgraded; b starts with this code.
+# Timeline: a starts with the last release and is upgraded; b starts with this code.
 # Each loses its plugin and its paths.  LUN and partition grow.  b's volume goes back.
 
 LAB_BACKEND=kernel KERNEL_UBLK=1 LAB_LUN_SIZE=64M PATIENCE_MS=${PATIENCE_MS:-180000}
@@ -13,7 +13,6 @@ LAB_BACKEND=kernel KERNEL_UBLK=1 LAB_LUN_SIZE=64M PATIENCE_MS=${PATIENCE_MS:-180
 . "$(dirname "$0")/../../lib/lab.sh"
 # shellcheck source=tests/lib/servers.sh
 . "$LAB_LIB/servers.sh"
-RELEASE=${RELEASE:-7092e02c}
 # shellcheck source=tests/lib/release.sh
 . "$LAB_LIB/release.sh"
 release_needed
@@ -64,7 +63,7 @@ for h in a b; do
 done
 check "a volume group is active on a partition" server b "vgcreate san ${LAB_DEVICE[b]}-part2
     lvcreate -L 8M -n a san; lvcreate -L 8M -n b san"
-check "a gets 0.3.0" server_install a "$RELEASE_TREE" build
+check "a gets the last release" server_install a "$RELEASE_TREE" build
 for h in a b; do
     check "$h starts" server $h "systemctl start detour-proxy detour-device@$LAB_LUN"
     check "its device has the partitions" eventually partitions_are $h 16384 81920

@@ -4,7 +4,6 @@
 # Four threads on one ublk device, in a guest with several processors:
 # tests/lab/inside/threads.sh.
 
-RELEASE=e63a404c # 0.4.0, the last release with one thread
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../../lib/lab.sh"
 # shellcheck source=tests/lib/release.sh

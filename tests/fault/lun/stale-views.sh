@@ -9,12 +9,8 @@
 # VIEWS="cache limits zeroes protection" chooses the parts.
 
 LAB_BACKEND=kernel LAB_LUN_SIZE=64M
-RELEASE=e63a404c # 0.4.0, the last release that does not compare the views
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../../lib/lab.sh"
-# shellcheck source=tests/lib/release.sh
-. "$LAB_LIB/release.sh"
-release_needed
 lab_enter "$@"
 # shellcheck source=tests/array/san.sh
 . "$(dirname "$0")/../../array/san.sh"
@@ -31,8 +27,8 @@ hosts_agree() { admin a status --json | jq -e 'all(.causes[]; .cause != "view")'
 
 go_to_b() { ctl a redirect "$LAB_LUN" b && route_is a "redirected b"; }
 go_local() { ctl a return "$LAB_LUN" && route_is a local; }
-restart_plugin() { stop_plugin a && BUILD=${1-$BUILD} start_plugin a; }
-restart_proxy() { stop_proxy b && BUILD=${1-$BUILD} start_proxy b; }
+restart_plugin() { stop_plugin a && start_plugin a; }
+restart_proxy() { stop_proxy b && start_proxy b; }
 
 # is_durable BYTE STATEMENT - afterwards, block 7 would survive the loss of the cache.
 is_durable() {
@@ -66,13 +62,6 @@ cache() {
     array rule op=35 count=1 sense=5/20/00 >/dev/null
     is "so does a refused one" "$(vm "h.flush()" "h.flush()" | xargs)" "EIO ok"
 
-    restart_plugin "$RELEASE_TREE/build"
-    check "0.4.0 is redirected" eventually go_to_b
-    check "its flush reaches the array too" is_durable 14 "$(put 14); h.flush()"
-    array rule op=35 count=1 sense=5/20/00 >/dev/null
-    is "a refusal is no error while no cache is reported" "$(vm "h.flush()")" ok
-    restart_plugin
-
     check "grow rescans all hosts" eventually admin a grow "$LAB_LUN"
     check "the disks of b have a cache" eventually sees plugin-b-vm cache volatile
     VM_HOST=b check "its own VM's flush is sent" is_durable 15 "$(put 15); h.flush()"
@@ -87,8 +76,7 @@ zero_works() {
 
 zeroes() {
     array rule name=same op=same sense=5/20/00 >/dev/null
-    restart_proxy "$RELEASE_TREE/build"
-    check "a is redirected to 0.4.0" eventually go_to_b
+    check "a is redirected" eventually go_to_b
     check "a zero works although the array refuses WRITE SAME" zero_works
     restart_proxy
     rescan b

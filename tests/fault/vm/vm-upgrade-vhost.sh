@@ -1,10 +1,10 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: long; needs: namespaces qemu-system-x86_64
-# A host is upgraded from 0.3.0, and rolled back, under a verifying Linux
+# A host is upgraded from the last release, and rolled back, under a verifying Linux
 # guest on vhost-user-blk.
 #
-# Goal: the guest sees only pauses.  After the upgrade, its connection outlives the plugin.
+# Goal: the guest sees only pauses.  Its connection outlives the plugin.
 # Timeline: a is upgraded, and its new plugin is killed.  The VM migrates to b, which is
 # still old, and back.  a is rolled back while its keeper runs.  At each restart, a write
 # hangs in the array until the guest has continued.
@@ -13,7 +13,6 @@
 . "$(dirname "$0")/../../lib/lab.sh"
 # shellcheck source=tests/lib/vm.sh
 . "$LAB_LIB/vm.sh"
-RELEASE=${RELEASE:-7092e02c}
 # shellcheck source=tests/lib/release.sh
 . "$LAB_LIB/release.sh"
 [[ -n ${LAB_DIR-} ]] || vm_needed

@@ -110,8 +110,8 @@ heal_paths a
 expect_route a local 30000
 expect_service "after the failback" 4
 
-BUILD=/lab/release LAB_UBLK_THREADS='' restart TERM
-expect_service "after a rollback" 1
+BUILD=/lab/release LAB_UBLK_THREADS=1 restart TERM
+expect_service "after a rollback to one thread" 1
 restart TERM
 expect_service "after an upgrade" 4
 
