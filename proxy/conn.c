@@ -367,8 +367,8 @@ describe(struct conn *c, struct share *s, const struct export_name *name,
     return rc;
 }
 
-/* Any host of the cluster may ask, in any state of the LUN: a refusal tells
- * the peer that this release lacks the query.  false: it is not that query. */
+/* Any host of the cluster may ask, in any state of the LUN.
+ * false: it is not that query. */
 static bool
 answer_query(struct conn *c)
 {

@@ -204,8 +204,10 @@ status_writes(struct server *s, const char *lun, char *text)
 {
     struct share *found = server_share(s, lun);
     json_t *one = found ? with_carried(s, found, share_writes(found)) : NULL;
-    json_t *all =
-        json_pack("{s:s, s:[o*]}", "host", s->config->self->name, "luns", one);
+    /* Without memory, a LUN that is served must not look like one that is not. */
+    json_t *all = found && !one ? NULL
+                                : json_pack("{s:s, s:[o*]}", "host",
+                                            s->config->self->name, "luns", one);
     size_t format = JSON_COMPACT | JSON_REAL_PRECISION(7);
     size_t len;
 

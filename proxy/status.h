@@ -36,8 +36,9 @@ unsigned status_handle(void *opaque, const char *method, const char *path,
  * hold, for a peer that asks over TLS (detourctl gone):
  *
  *   {"host", "luns": [{"lun", "state", "reason", "settled", "register_failed",
+ *                      "inherited", "unfenced", "idle_s",
  *                      "lun_status": {"orphans"} or null,
- *                      "sessions": [{"host", "unfinished_writes",
+ *                      "sessions": [{"host", "unfinished_writes", "silent_s",
  *                                    "connections": a count}]}]}
  *
  * Here and in /status, a LUN also has the fields of share_carried_report.

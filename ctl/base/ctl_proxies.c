@@ -10,49 +10,38 @@
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
 
-static void
-add_legacy(json_t *luns, const struct query *q, size_t i)
-{
-    const char *text = text_at(q->texts, i);
-    json_t *sessions = NULL;
-    struct export_info info;
-
-    if (text && export_info_parse(text, &info) == 0)
-        sessions = json_integer(info.sessions);
-    json_array_append_new(luns, json_pack("{s:s, s:o*}", "lun", q->names[i].lun,
-                                          "sessions", sessions));
-}
-
 /* returns: what is wrong with the answer, or NULL */
 static const char *
 add_writes(json_t *luns, const struct query *q, size_t i)
 {
     json_auto_t *one = query_json(q, i);
 
+    if (json_is_null(json_array_get(q->texts, i))) {
+        json_array_append_new(
+            luns, text_need(json_pack("{s:s, s:b}", "lun", q->names[i].lun,
+                                      "refused", 1)));
+        return NULL;
+    }
     if (json_array_extend(luns, json_object_get(one, "luns")) < 0)
-        return "the answer cannot be understood";
+        return CTL_PROXIES_INVALID;
     if (!field_is(one, "host", q->host->name))
         return "another host's proxy answers there";
     return NULL;
 }
 
 static void
-take_answer(struct ctl_proxy *p, struct query *q, bool legacy)
+take_answer(struct ctl_proxy *p, struct query *q)
 {
     json_auto_t *luns = json_array();
     const char *wrong = q->texts ? NULL : q->error;
 
     for (size_t i = 0; !wrong && i < q->nnames; i++)
-        if (legacy)
-            add_legacy(luns, q, i);
-        else
-            wrong = add_writes(luns, q, i);
+        wrong = add_writes(luns, q, i);
     field_print(p->error, sizeof p->error, "%s", wrong ? wrong : "");
     p->failed_ms = wrong ? q->failed_ms : 0;
     p->port_closed = wrong && q->port_closed;
     if (!wrong)
-        p->answer =
-            json_pack("{s:b, s:O}", "legacy", (int)legacy, "luns", luns);
+        p->answer = json_pack("{s:O}", "luns", luns);
     json_decref(q->texts);
 }
 
@@ -71,21 +60,8 @@ ctl_proxies_ask(const struct config *c, const char *const *luns, size_t nluns,
         queries[i] = (struct query){
             .host = proxies[i].host, .names = names, .nnames = nluns};
     query_ask(c, queries, n);
-    for (size_t i = 0; i < nluns; i++)
-        names[i].ask = EXPORT_ASK_NOTHING;
-    for (size_t i = 0; i < n; i++) {
-        struct query *q = &queries[i];
-        /* A proxy that knows the query never refuses it. */
-        bool legacy = json_is_null(json_array_get(q->texts, 0));
-
-        if (legacy) {
-            json_decref(q->texts);
-            *q = (struct query){
-                .host = q->host, .names = names, .nnames = nluns};
-            query_ask(c, q, 1);
-        }
-        take_answer(&proxies[i], q, legacy);
-    }
+    for (size_t i = 0; i < n; i++)
+        take_answer(&proxies[i], &queries[i]);
 }
 
 json_t *

@@ -10,17 +10,15 @@
 #include "common/config/config.h"
 #include "common/link/export.h"
 
+#define CTL_PROXIES_INVALID "the answer cannot be understood"
+
 struct ctl_proxy {
     /* set by the caller */
     const struct config_host *host;
 
     /* The answer, or NULL; the caller releases it.  It has the form of the
      * proxy's /status, with the fields of status_writes() in proxy/status.h.
-     * A release that lacks that query gives
-     *
-     *   {"legacy": true, "luns": [{"lun", "sessions"}]}
-     *
-     * where sessions is a count, and is missing if the LUN is not offered. */
+     * If the proxy refuses the query, the LUN is {"lun", "refused": true}. */
     json_t *answer;
     char error[300];    /* why there is no answer */
     uint64_t failed_ms; /* as in struct query */

@@ -2,11 +2,11 @@
 /* Has the hosts fenced that detourctl gone would otherwise wait for. */
 #include "ctl/gone/ctl_fence.h"
 
+#include <stdlib.h>
 #include <sys/param.h>
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/control/ctl_client.h"
 #include "common/link/query.h"
 #include "common/timers.h"
 #include "ctl/base/ctl_proxies.h"
@@ -14,7 +14,6 @@
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
 #include "lun/disk/quirk.h"
-#include "lun/paths/report.h"
 
 /* The next round would wait for the silent hosts again. */
 #define POLL_FOR_MS 3000
@@ -164,19 +163,17 @@ static bool
 aborts_are_cheap(const struct round *r, const struct config_lun *l)
 {
     const struct config *c = r->g->config;
-    const json_t *own = r->words[c->self - c->hosts].proxy;
-    const json_t *status = json_object_get(
-        field_find(json_object_get(own, "luns"), "lun", l->name), "lun_status");
-    struct lun_array array =
-        report_read_array(json_object_get(status, "array"));
+    const struct gone_share *own =
+        gone_answer_share(r->words[c->self - c->hosts].proxy, l->name);
 
-    return quirk_cheap_abort(&array, field_text(status, "id"), c->statedir);
+    return own && quirk_cheap_abort(&own->array, own->id, c->statedir);
 }
 
 static void
 add_task(struct round *r, const struct config_lun *l)
 {
     const struct config *c = r->g->config;
+    const struct gone_answer *own = r->words[c->self - c->hosts].proxy;
     struct task *task = &r->tasks[r->n];
     unsigned heartbeat_ms = MIN(l->timers.standby_interval * TIMERS_CALM_FACTOR,
                                 TIMERS_STANDBY_MOST_MS);
@@ -184,8 +181,7 @@ add_task(struct round *r, const struct config_lun *l)
     task->lun = l;
     task->view.quiet_s = (heartbeat_ms + QUIET_SLACK_MS) / 1000.0;
     task->view.start_s = r->f->start_s;
-    task->view.uptime_s =
-        field_number(r->words[c->self - c->hosts].proxy, "uptime_s", 0);
+    task->view.uptime_s = own ? own->uptime_s : 0;
     task->view.returned = false;
     task->view.alone = true;
     for (size_t i = 0; i < c->nhosts; i++)
@@ -288,24 +284,13 @@ note_fences(const struct round *r)
 
 /* ---- asking -------------------------------------------------------------- */
 
-/* A proxy that does not know the query refuses it at once.  So does one that is
- * stopping, but its status has shown a release that knows the query. */
+/* Takes json, which may be NULL. */
 static void
-take_own_answer(struct round *r, size_t i, size_t member)
+take_answer(struct gone_view *v, size_t member, json_t *json)
 {
-    const struct config *c = r->g->config;
-    const json_t *luns =
-        json_object_get(r->words[c->self - c->hosts].proxy, "luns");
-    bool knows_query =
-        field_has(field_find(luns, "lun", r->tasks[i].lun->name), "idle_s");
-    struct gone_view *v = &r->tasks[i].view;
-    uint64_t late_ms = clock_ms() + CTL_TIMEOUT_MS / 2;
-
-    v->answers[member] = ctl_proxies_ask_own(c, &r->names[i]);
-    v->incomplete |=
-        !v->answers[member] && (knows_query || clock_ms() >= late_ms);
-    v->self = member;
-    v->id = field_text(v->answers[member], "id");
+    v->answers[member] = gone_report_parse(json, v->ntargets);
+    v->incomplete |= !v->answers[member];
+    json_decref(json);
 }
 
 static void
@@ -319,15 +304,17 @@ take_answers(struct round *r, size_t i, const struct query *queries, size_t n)
     v->self = LUN_MEMBERS_MAX;
     v->incomplete = false;
     for (size_t m = 0; m < l->nhosts; m++) {
-        json_decref(v->answers[m]);
+        free(v->answers[m]);
         v->answers[m] = NULL;
         for (size_t k = 0; k < n; k++)
-            if (queries[k].host == l->hosts[m]) {
-                v->answers[m] = query_json(&queries[k], i);
-                v->incomplete |= !queries[k].texts;
-            }
-        if (l->hosts[m] == c->self && r->words[c->self - c->hosts].proxy)
-            take_own_answer(r, i, m);
+            if (queries[k].host == l->hosts[m])
+                take_answer(v, m, query_json(&queries[k], i));
+        if (l->hosts[m] != c->self || !r->words[c->self - c->hosts].proxy)
+            continue;
+        take_answer(v, m, ctl_proxies_ask_own(c, &r->names[i]));
+        v->self = m;
+        if (v->answers[m])
+            v->id = v->answers[m]->id;
     }
 }
 
@@ -487,7 +474,7 @@ ctl_fence(struct ctl_fence *f, const struct gone *g,
         if (tasks[i].decision.step != GONE_NOTHING)
             pending += report(&tasks[i], lines);
         for (size_t m = 0; m < LUN_MEMBERS_MAX; m++)
-            json_decref(tasks[i].view.answers[m]);
+            free(tasks[i].view.answers[m]);
     }
     JSON_EACH(line, lines)
         unclear += !field_true(line, "clear") && !field_true(line, "stale");

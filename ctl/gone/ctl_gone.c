@@ -73,8 +73,9 @@ is_asked(const struct inquiry *q, const struct config_host *h)
     return gone_asks(&q->gone, h, q->alive[h - q->gone.config->hosts]);
 }
 
-/* Asks the detour-health of the hosts whose words need it or, without words,
- * of those that are said to be off; ended with round_fini. */
+/* Asks the detour-health of the hosts whose proxies are silent, if it uses TLS.
+ * Without words, asks that of the hosts that are said to be off.  Ended with
+ * round_fini. */
 static struct round
 round_ask(const struct inquiry *q, const struct gone_word *words)
 {
@@ -84,9 +85,9 @@ round_ask(const struct inquiry *q, const struct gone_word *words)
 
     for (size_t i = 0; i < c->nhosts; i++) {
         const struct config_host *at = ctl_health_of(c, &c->hosts[i]);
-        bool asked =
-            words ? is_asked(q, &c->hosts[i]) && gone_needs_health(&words[i])
-                  : gone_is(&q->gone, &c->hosts[i]);
+        bool asked = words ? is_asked(q, &c->hosts[i]) && !words[i].proxy &&
+                                 c->health.cert
+                           : gone_is(&q->gone, &c->hosts[i]);
 
         for (size_t a = 0; asked && a < at->naddresses; a++)
             r.calls[r.n++] = (struct ctl_call){
@@ -102,30 +103,28 @@ round_ask(const struct inquiry *q, const struct gone_word *words)
     return r;
 }
 
-/* What w's host said at any of its addresses; else why not at the last. */
-static void
-take_status(struct gone_word *w, const struct round *r)
+/* What h said at any of its addresses, or NULL; lent from r. */
+static const json_t *
+status_of(const struct config_host *h, const struct round *r)
 {
-    w->error = "not asked";
+    const json_t *status = NULL;
+
     for (size_t i = 0; i < r->n; i++) {
         const struct ctl_call *call = &r->calls[i];
-        bool good = call->status == 200 && call->reply;
 
-        if (call->opaque != w->peer)
-            continue;
-        if (!good && !w->status)
-            w->error = call->error;
         /* an address may be another host's by mistake: rather the right one */
-        if (good &&
-            (!w->status || field_is(call->reply, "host", w->peer->name)))
-            w->status = call->reply;
+        if (call->opaque == h && call->status == 200 && call->reply &&
+            (!status || field_is(call->reply, "host", h->name)))
+            status = call->reply;
     }
+    return status;
 }
 
 /* What a silent host held for the dead died with its power, so that nobody need
  * ask about it twice.  A single silent host may need the answer to be fenced. */
 static void
-ask_power(struct inquiry *q, struct gone_word *words)
+ask_power(struct inquiry *q, const struct gone_word *words,
+          const struct round *r)
 {
     const struct config *c = q->gone.config;
     const struct config_host *silent[CONFIG_HOSTS_MAX];
@@ -134,7 +133,7 @@ ask_power(struct inquiry *q, struct gone_word *words)
     size_t n = 0;
 
     for (size_t i = 0; i < c->nhosts; i++)
-        if (!words[i].proxy && !words[i].status && !q->off[i] &&
+        if (!words[i].proxy && !status_of(&c->hosts[i], r) && !q->off[i] &&
             &c->hosts[i] != c->self &&
             (is_asked(q, &c->hosts[i]) ||
              (q->gone.any && words[i].unreachable)))
@@ -147,7 +146,7 @@ ask_power(struct inquiry *q, struct gone_word *words)
     q->power_took_ms += q->power_ms - began_ms;
 }
 
-/* The control socket needs no certificate, and every release answers there. */
+/* The control socket needs no certificate. */
 static void
 ask_own_proxy(const struct config *c, struct ctl_proxy *own)
 {
@@ -190,20 +189,26 @@ static json_t *
 judge_answers(struct inquiry *q, struct gone_word *words)
 {
     const struct config *c = q->gone.config;
-    double after_s = (double)(clock_ms() - q->began_ms) / 1000;
+    struct gone_answer *relayed[CONFIG_HOSTS_MAX] = {0};
     struct round r = round_ask(q, words);
     json_t *lines;
 
     for (size_t i = 0; i < c->nhosts; i++) {
-        take_status(&words[i], &r);
-        words[i].after_s = after_s;
+        const struct config_host *h = &c->hosts[i];
+
+        relayed[i] = gone_answer_relayed(status_of(h, &r), c, h);
+        words[i].relayed = relayed[i];
     }
     if (q->ctl->off_if &&
         (!q->power_ms || clock_ms() - q->power_ms >= POWER_INTERVAL_MS))
-        ask_power(q, words);
+        ask_power(q, words, &r);
     for (size_t i = 0; i < c->nhosts; i++)
         words[i].off = q->off[i];
     lines = text_need(gone_lines(&q->gone, words));
+    for (size_t i = 0; i < c->nhosts; i++) {
+        words[i].relayed = NULL;
+        gone_answer_destroy(relayed[i]);
+    }
     round_fini(&r);
     return lines;
 }
@@ -223,12 +228,27 @@ find_unreachable(struct inquiry *q, const struct ctl_proxy *proxies, size_t n,
             q->hosts[q->gone.nhosts++] = &c->hosts[i];
 }
 
+/* An answer without a list of LUNs counts as no answer. */
+static struct gone_answer *
+parse_answer(struct ctl_proxy *p)
+{
+    struct gone_answer *answer = gone_answer_parse(p->answer);
+
+    if (p->answer && !answer) {
+        field_print(p->error, sizeof p->error, CTL_PROXIES_INVALID);
+        json_decref(p->answer);
+        p->answer = NULL;
+    }
+    return answer;
+}
+
 static json_t *
 ask_others(struct inquiry *q)
 {
     const struct config *c = q->gone.config;
     struct gone_word words[CONFIG_HOSTS_MAX];
     struct ctl_proxy proxies[CONFIG_HOSTS_MAX] = {0};
+    struct gone_answer *answers[CONFIG_HOSTS_MAX];
     uint64_t asked_ms = clock_ms();
     double after_s = (double)(asked_ms - q->began_ms) / 1000;
     json_t *lines;
@@ -240,12 +260,12 @@ ask_others(struct inquiry *q)
     for (size_t i = 0; i < c->nhosts; i++)
         words[i] = (struct gone_word){.peer = &c->hosts[i],
                                       .proxy_after_s = after_s,
-                                      .plain = !c->health.cert,
                                       .alive = q->alive[i]};
     for (size_t i = 0; i < n; i++) {
         struct gone_word *w = &words[proxies[i].host - c->hosts];
 
-        w->proxy = proxies[i].answer;
+        answers[i] = parse_answer(&proxies[i]);
+        w->proxy = answers[i];
         w->proxy_error = proxies[i].error;
         w->failed_ms = proxies[i].failed_ms;
         w->port_closed = proxies[i].port_closed;
@@ -257,8 +277,10 @@ ask_others(struct inquiry *q)
     ctl_blocked_lift(c, lines);
     if (q->ctl->strict)
         gone_insist(lines);
-    for (size_t i = 0; i < n; i++)
+    for (size_t i = 0; i < n; i++) {
+        gone_answer_destroy(answers[i]);
         json_decref(proxies[i].answer);
+    }
     return lines;
 }
 
@@ -276,14 +298,12 @@ hear_living(struct inquiry *q)
 
     for (size_t i = 0; i < g->nhosts; i++) {
         const struct config_host *h = g->hosts[i];
-        struct gone_word w = {.peer = h};
         bool *alive = &q->alive[h - g->config->hosts];
         const char *what = NULL;
 
         if (*alive)
             continue;
-        take_status(&w, &r);
-        if (field_is(w.status, "host", h->name))
+        if (field_is(status_of(h, &r), "host", h->name))
             what = "detour-health";
         else if (ctl_off_listens(h))
             what = "proxy";
@@ -339,9 +359,6 @@ print_lines(const struct gone *g, const json_t *lines)
             puts("clear: it is powered off");
         else if (field_true(line, "fenced"))
             puts("clear: it is fenced");
-        else if (field_has(line, "unverified"))
-            puts("clear, according to plain HTTP: upgrade that host to have "
-                 "its answer authenticated");
         else
             puts("clear");
     }

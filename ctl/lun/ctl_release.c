@@ -79,7 +79,7 @@ no_proxy_serves(const struct leave *l)
     for (size_t i = 0; i < n; i++) {
         const json_t *luns = json_object_get(proxies[i].answer, "luns");
 
-        if (field_has(json_array_get(luns, 0), "sessions")) {
+        if (json_array_size(luns) > 0) {
             printf("%s: its proxy serves the LUN: stop and disable it there\n",
                    proxies[i].host->name);
             none = false;

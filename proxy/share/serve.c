@@ -135,7 +135,6 @@ registering(struct serve *s, const struct serve_sample *w, uint64_t now_ms)
         return 0;
     if (w->register_error) {
         s->retry_ms = now_ms + SERVE_RETRY_MS;
-        /* detourctl gone of 0.4.0 and earlier searches for these words. */
         snprintf(text, sizeof text, "cannot register: %s",
                  lun_error_text(w->register_error));
         because(s, text);

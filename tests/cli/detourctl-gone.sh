@@ -42,11 +42,13 @@ has() {
     local IFS=,
     says h1 proxy "{\"process\": \"proxy\", \"host\": \"h1\", \"luns\": [
         {\"lun\": \"vm1\", \"state\": \"serving\", \"reason\": \"registered\",
-         \"settled\": true, \"sessions\": [$*],
+         \"settled\": true, \"sessions\": [$*], \"inherited\": false, \"unfenced\": false,
+         \"register_failed\": false, \"idle_s\": 1,
          \"lun_status\": {\"orphans\": 0}}]}"
 }
 
-of_h2='{"host": "h2", "client": "a", "unfinished_writes": 2, "connections": []}'
+of_h2='{"host": "h2", "client": "a", "unfinished_writes": 2, "connections": [],
+    "silent_s": 100}'
 
 # ---- wrong use ---------------------------------------------------------------
 
@@ -98,9 +100,10 @@ in_time "the proxy is seen" "$PATIENCE_MS" h1 /status '.processes[0].answers'
 ends "nothing" 0 '^peer h1, lun vm1: clear
 all clear: no other host holds writes of h2$' '^$' h2
 LUN_KEYS='fence = pr' host h1 ''
+echo '{"unable": "it is drained"}' >"$dir/h1/proxy/reply.json"
 ends "a fence that no proxy accepts is no evidence" 0 \
-    'clear, but no proxy accepts.*not confirmed: [^:]*$' '^$' h2 --lun vm1
-ends "and fails with --strict" 1 'not clear: no proxy accepts' '^$' h2 --lun vm1 --strict
+    'clear, but h1 cannot fence it.*not confirmed: [^:]*$' '^$' h2 --lun vm1
+ends "and fails with --strict" 1 'not clear: h1 cannot fence it' '^$' h2 --lun vm1 --strict
 host h1 ''
 gone h2 --json
 check "as JSON" jq -e '. == {hosts: ["h2"], alive: [], clear: true, lines: [
@@ -189,15 +192,22 @@ ends "several LUNs in one question" 1 'lun vm1: not clear' '^$' h2 --lun vm2,vm1
 ends "each must exist" 2 '^$' 'vm9: no such LUN' h2 --lun vm1,vm9
 
 has "{\"host\": \"h2\", \"connections\": [],
-      \"unfinished_writes\": 1e300}"
+      \"unfinished_writes\": 1e300, \"silent_s\": 100}"
 gone h2
 is "an absurd number is no yes" "$status" 1
 says h1 proxy "{\"process\": \"proxy\", \"host\": \"h1\", \"luns\": [
     {\"lun\": \"vm1\", \"state\": \"waiting\", \"reason\": \"\\u001b[2J\",
+     \"settled\": false, \"inherited\": true, \"unfenced\": false,
+     \"register_failed\": false, \"idle_s\": 1,
      \"sessions\": [], \"lun_status\": {\"orphans\": 0}}]}"
 known 0
 ends "a text from elsewhere is shown without control characters" 1 \
     'its proxy is waiting \(\?\[2J\) and has not served' '^$' h2
+has
+sed -i 's/"unfenced": false,//' "$dir/h1/proxy/status.json"
+ends "an answer without a field is not clear" 1 \
+    'no valid "unfenced"; upgrade that host' '^$' h2
+ends "nor for the start of a VM" 1 'no valid "unfenced"' '' --any
 
 # ---- a configuration with an error -------------------------------------------
 
@@ -288,8 +298,8 @@ host h2 "${tls//HOST/h2}"
 start_health h2
 sed "s/^\[self\]/[host h3]\nnumber = 3\naddress = $net.3\n&/" \
     "$dir/h1/detour.conf" >"$dir/three.conf"
-check "a peer's detour-health is believed over TLS" eventually \
-    h2_about_h3 .clear
+check "over TLS, a peer's detour-health explains the wait, and does not end it" \
+    eventually h2_about_h3 '.clear == false and (.reason | test("its proxy runs"))'
 stop h2 health
 stop h2 proxy
 stop h1 health

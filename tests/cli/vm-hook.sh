@@ -50,9 +50,11 @@ libvirt() { # NAME STATUS REGEX [OPERATION]
 has() {
     says h1 proxy "{\"process\": \"proxy\", \"host\": \"h1\", \"luns\": [
         {\"lun\": \"vm1\", \"state\": \"serving\", \"reason\": \"registered\",
-         \"settled\": true, \"lun_status\": {\"orphans\": 0}, \"sessions\": [$(
+         \"settled\": true, \"inherited\": false, \"unfenced\": false,
+         \"register_failed\": false, \"idle_s\": 1,
+         \"lun_status\": {\"orphans\": 0}, \"sessions\": [$(
         (($1 == 0)) || echo "{\"host\": \"h2\", \"client\": \"a\",
-            \"unfinished_writes\": $1, \"connections\": []}"
+            \"unfinished_writes\": $1, \"connections\": [], \"silent_s\": 100}"
     )]}]}"
 }
 

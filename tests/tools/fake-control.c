@@ -5,7 +5,7 @@
  *   fake-control SOCKET DIR [GROUP]
  *
  * GET /status is answered with DIR/status.json.  A POST is written to DIR/log
- * as "PATH BODY" and answered with 200, or with 409 and the text of
+ * as "PATH BODY" and answered with 200 and any DIR/reply.json, or with 409 and the text of
  * DIR/refuse if there is such a file.  After a POST, DIR/next.json becomes the
  * status if it exists.  GROUP may read its state.  Says "ready" when it listens and ends
  * on SIGTERM. */
@@ -55,8 +55,11 @@ handle(void *opaque, const char *method, const char *path, const json_t *body,
     rename(next, name);
     snprintf(name, sizeof name, "%s/refuse", dir);
     f = fopen(name, "r");
-    if (!f)
+    if (!f) {
+        snprintf(name, sizeof name, "%s/reply.json", dir);
+        *reply = json_load_file(name, 0, NULL);
         return 200;
+    }
     n = fread(text, 1, sizeof text - 1, f);
     text[n] = '\0';
     fclose(f);

@@ -35,17 +35,11 @@
 
 #include <stdio.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "common/link/export.h"
 #include "common/rules.h"
-#include "health/daemon/endpoint.h"
 #include "health/judge/fields.h"
 #include "lun/paths/report.h"
-
-/* An answer may have been made so long before it was asked for; twice, since
- * two hosts' clocks do not run quite alike. */
-#define SLACK_S (2 * ENDPOINT_SHARED_MS / 1000.0)
 
 #define REASON_MAX 512
 /* A host that has rebooted gets this long to fence its old keys itself. */
@@ -63,9 +57,7 @@ enum advice {
     OTHER_RELEASE,
     START_OR_OFF,
     WAIT_OR_UNDRAIN,
-    ASK_AGAIN,
-    CHECK_PORT,
-    START_HEALTH_OR_OFF,
+    CHECK_CONNECTION,
     RESTORE_OR_FORCE,
 };
 
@@ -73,23 +65,18 @@ static const char *const advice_texts[] = {
     [WAIT_OR_OFF] = "wait, or power that peer off and add it to the command",
     [WAIT_OR_CHECK] = "wait, or restore that peer's paths",
     [COMPARE] = "compare the configurations",
-    [OTHER_RELEASE] = "compare the releases",
+    [OTHER_RELEASE] = "upgrade that host if it runs a release before 0.6.0",
     [START_OR_OFF] =
         "start its proxy, or power it off and add it to the command",
     [WAIT_OR_UNDRAIN] =
         "wait, or restore that peer's paths; undrain it if it is drained",
-    [ASK_AGAIN] = "ask again",
-    [CHECK_PORT] = "ask again, and check what listens on the port of its "
-                   "detour-health",
-    [START_HEALTH_OR_OFF] =
-        "start its detour-health, or power it off and add it "
-        "to the command",
+    [CHECK_CONNECTION] = "check the certificates and the firewall",
     [RESTORE_OR_FORCE] = "restore that peer, or power it off and run detourctl "
                          "gone --any --force",
 };
 
 struct finding {
-    bool clear, stale, off, unverified;
+    bool clear, stale, off;
     char reason[REASON_MAX]; /* why not */
     enum advice advice;
 };
@@ -170,55 +157,37 @@ not_clear(enum advice advice, const char *fmt, ...)
     return f;
 }
 
+/* after_s: the answer was made at least this long after the beginning. */
 static bool
-is_of_dead(const struct gone *g, const json_t *session)
+is_departed(const struct gone *g, const struct gone_session *session,
+            double after_s)
 {
+    if (g->any && rule_kept(RULE_DEPARTED))
+        return session->silent_s > after_s;
     for (size_t i = 0; i < g->nhosts; i++)
-        if (field_is(session, "host", g->hosts[i]->name))
+        if (strcmp(session->host, g->hosts[i]->name) == 0)
             return true;
     return false;
 }
 
-/* A list in /status, a count in the direct answer. */
-static double
-connections_of(const json_t *session)
-{
-    return (double)json_array_size(json_object_get(session, "connections")) +
-           field_number(session, "connections", 0);
-}
-
-/* after_s: the answer was made at least this long after the beginning.  Older
- * proxies do not report silent_s; a connection then counts as a live client. */
-static bool
-is_departed(const struct gone *g, const json_t *session, double after_s)
-{
-    if (!g->any || !rule_kept(RULE_DEPARTED))
-        return is_of_dead(g, session);
-    if (field_has(session, "silent_s"))
-        return field_number(session, "silent_s", after_s + 1) > after_s;
-    return is_of_dead(g, session) || connections_of(session) == 0;
-}
-
 static struct finding
-judge_sessions(const struct gone *g, const json_t *sessions, double after_s)
+judge_sessions(const struct gone *g, const struct gone_share *share,
+               double after_s)
 {
     const char *host = NULL;
     double connections = 0, writes = 0;
     struct finding f;
 
-    if (!json_is_array(sessions))
-        return not_clear(OTHER_RELEASE,
-                         "its proxy's answer cannot be understood");
-    JSON_EACH(s, sessions) {
-        if (!*field_text(s, "host"))
-            return not_clear(
-                OTHER_RELEASE,
-                "its proxy does not report the hosts of its sessions");
+    if (!share->lists_sessions)
+        return not_clear(WAIT_OR_OFF, "its proxy does not list its sessions");
+    for (size_t i = 0; i < share->nsessions; i++) {
+        const struct gone_session *s = &share->sessions[i];
+
         if (!is_departed(g, s, after_s))
             continue;
-        host = field_text(s, "host");
-        connections += connections_of(s);
-        writes += field_number(s, "unfinished_writes", 0);
+        host = s->host;
+        connections += s->connections;
+        writes += s->writes;
     }
     if (!host)
         return (struct finding){.clear = true};
@@ -233,153 +202,88 @@ judge_sessions(const struct gone *g, const json_t *sessions, double after_s)
     return f;
 }
 
-static const json_t *
-share_of(const json_t *answer, const char *lun)
-{
-    return field_find(json_object_get(answer, "luns"), "lun", lun);
-}
-
-/* Has it waited for what a killed predecessor left?  A release that does not
- * tell serves only if it has. */
-static bool
-is_settled(const json_t *share)
-{
-    return field_true(share, "settled") ||
-           field_is(share, "state", "serving") ||
-           field_is(share, "state", "draining");
-}
-
 /* It has served no peer since its host booted, or since an orderly restart. */
 static bool
-is_unused(const json_t *share)
+is_unused(const struct gone_share *share)
 {
-    return !is_settled(share) &&
-           json_is_false(json_object_get(share, "inherited"));
+    return !share->settled && !share->inherited;
 }
 
 /* Another host then fences it.  The result decides whether VMs may start. */
 static bool
-is_overdue(const json_t *share)
+is_overdue(const struct gone_share *share)
 {
-    return is_unused(share) && field_true(share, "unfenced") &&
-           field_number(share, "idle_s", 0) > OWN_FENCE_S;
+    return is_unused(share) && share->unfenced && share->idle_s > OWN_FENCE_S;
 }
 
 static struct finding
-judge_share(const struct gone *g, const json_t *share, double after_s)
+judge_share(const struct gone *g, const struct gone_share *share,
+            double after_s)
 {
-    const json_t *sessions = json_object_get(share, "sessions");
-    const json_t *lun = json_object_get(share, "lun_status");
-    /* null: it could not be opened, and nothing went there */
-    bool unopened = json_is_null(lun) && !is_settled(share);
-    double orphans = unopened ? 0 : field_number(lun, "orphans", -1);
     struct finding f;
 
     if (!share)
         return not_clear(COMPARE, "its proxy does not know the LUN");
-    if (orphans < 0)
-        return not_clear(OTHER_RELEASE,
-                         "its proxy's answer cannot be understood");
-    f = judge_sessions(g, sessions, after_s);
+    if (*share->defect)
+        return not_clear(OTHER_RELEASE, "%s", share->defect);
+    if (share->settled && !share->opened)
+        return not_clear(WAIT_OR_OFF,
+                         "its proxy does not report its abandoned writes");
+    f = judge_sessions(g, share, after_s);
     if (!f.clear || is_overdue(share))
         return f;
-    if (field_true(share, "unfenced") && is_unused(share))
+    if (share->unfenced && is_unused(share))
         return not_clear(
             WAIT_OR_CHECK,
             "it has restarted, and has not fenced its old keys yet");
-    if (orphans > 0)
+    if (share->orphans > 0)
         return not_clear(
             WAIT_OR_OFF,
             "%.0f abandoned writes of unknown origin may still reach the LUN",
-            orphans);
-    if (!is_settled(share) && !is_unused(share))
+            share->orphans);
+    if (!share->settled && share->inherited)
         return not_clear(
             WAIT_OR_OFF,
             "its proxy is %s (%s) and has not served since it started, so "
             "writes of its predecessor may still reach the LUN",
-            field_text(share, "state"), field_text(share, "reason"));
-    if (field_true(share, "unfenced"))
+            share->state, share->reason);
+    if (share->unfenced)
         return not_clear(WAIT_OR_UNDRAIN,
                          "its kernel failed redirected writes that the array "
                          "may still hold");
     return f;
 }
 
-/* An older proxy reports only whether it offers the LUN and to how many
- * sessions.  That exposes an old answer that is sent again. */
-static bool
-legacy_agrees(const json_t *own, const json_t *share)
-{
-    if (!field_has(own, "sessions"))
-        return !field_is(share, "state", "serving");
-    return field_number(own, "sessions", 0) <=
-           (double)json_array_size(json_object_get(share, "sessions"));
-}
-
+/* What detour-health relays only explains the wait.  It may be old, and the
+ * choice of hosts to fence rests on the proxies' own answers. */
 static struct finding
-judge_proxy(const struct gone *g, const struct gone_word *w,
-            const json_t *process, const char *lun)
+explain_silence(const struct gone *g, const struct gone_word *w,
+                const char *lun)
 {
-    const json_t *answer = json_object_get(process, "answer");
-    const json_t *share = share_of(answer, lun);
-    double asked_s = field_number(process, "asked_s", -1);
-    struct finding f;
+    const char *error = w->proxy_error ? w->proxy_error : "not asked";
+    struct finding relayed;
 
-    if (!field_true(process, "answers"))
-        return not_clear(WAIT_OR_OFF, "its proxy does not answer: %s",
-                         field_text(process, "error"));
-    if (asked_s < 0)
-        return not_clear(OTHER_RELEASE,
-                         "it does not report the age of its proxy's answer");
-    if (!field_is(answer, "process", "proxy") ||
-        !field_is(answer, "host", w->peer->name))
-        return not_clear(COMPARE, "its proxy has another host name");
-    if (asked_s + SLACK_S > w->after_s) {
-        f = not_clear(ASK_AGAIN,
-                      "its proxy's answer is older than the question");
-        f.stale = true;
-        return f;
-    }
-    f = judge_share(g, share, w->after_s - asked_s - SLACK_S);
-    f.unverified = f.clear && w->plain;
-    if (f.unverified && !legacy_agrees(share_of(w->proxy, lun), share)) {
-        f = not_clear(CHECK_PORT, "its proxy contradicts its detour-health");
-        f.stale = true;
-    }
-    return f;
-}
-
-bool
-gone_needs_health(const struct gone_word *w)
-{
-    return w->proxy ? field_true(w->proxy, "legacy") : !w->plain;
+    if (!w->relayed)
+        return not_clear(START_OR_OFF, "its proxy does not answer: %s", error);
+    relayed =
+        judge_share(g, gone_answer_share(w->relayed, lun), w->proxy_after_s);
+    if (relayed.clear)
+        return not_clear(CHECK_CONNECTION,
+                         "its proxy runs, but does not answer: %s", error);
+    return not_clear(CHECK_CONNECTION,
+                     "its proxy runs, but does not answer: %s (according to "
+                     "its detour-health, %s)",
+                     error, relayed.reason);
 }
 
 static struct finding
 judge_word(const struct gone *g, const struct gone_word *w, const char *lun)
 {
-    const json_t *process;
-
     if (w->off)
         return (struct finding){.clear = true, .off = true};
-    if (w->proxy && !gone_needs_health(w))
-        return judge_share(g, share_of(w->proxy, lun), w->proxy_after_s);
-    if (!w->proxy && w->proxy_error && (w->plain || !w->status))
-        return not_clear(START_OR_OFF, "its proxy does not answer: %s",
-                         w->proxy_error);
-    if (!w->status || !gone_needs_health(w))
-        return not_clear(START_HEALTH_OR_OFF,
-                         "its detour-health does not answer: %s", w->error);
-    if (!field_is(w->status, "cluster", g->config->cluster_name) ||
-        !field_is(w->status, "host", w->peer->name))
-        return not_clear(COMPARE, "host %s of cluster %s answers there",
-                         field_text(w->status, "host"),
-                         field_text(w->status, "cluster"));
-    process =
-        field_find(json_object_get(w->status, "processes"), "name", "proxy");
-    if (!process)
-        return not_clear(START_OR_OFF, "no proxy runs there");
-    return judge_proxy(g, w, process, lun);
+    if (!w->proxy)
+        return explain_silence(g, w, lun);
+    return judge_share(g, gone_answer_share(w->proxy, lun), w->proxy_after_s);
 }
 
 /* While no other member is unreachable, only known writes delay a VM.  A host
@@ -387,15 +291,14 @@ judge_word(const struct gone *g, const struct gone_word *w, const char *lun)
 static struct finding
 judge_known(const struct gone *g, const struct gone_word *w, const char *lun)
 {
-    const json_t *share = share_of(w->proxy, lun);
+    const struct gone_share *share = gone_answer_share(w->proxy, lun);
 
-    if (!share || gone_needs_health(w))
+    if (!share)
         return (struct finding){.clear = true};
-    if ((field_true(share, "inherited") || field_true(share, "unfenced")) &&
-        rule_kept(RULE_DEPARTED))
+    if (*share->defect ||
+        ((share->inherited || share->unfenced) && rule_kept(RULE_DEPARTED)))
         return judge_share(g, share, w->proxy_after_s);
-    return judge_sessions(g, json_object_get(share, "sessions"),
-                          w->proxy_after_s);
+    return judge_sessions(g, share, w->proxy_after_s);
 }
 
 /* ---- hosts that have died and booted ------------------------------------- */
@@ -414,16 +317,15 @@ testimony_about(const struct gone *g, const struct gone_word *words,
     struct testimony t = {0};
 
     for (size_t i = 0; i < g->config->nhosts; i++) {
-        const json_t *carriers =
-            json_object_get(share_of(words[i].proxy, lun), "carriers");
-        const json_t *hosts = json_object_get(carriers, "unfenced");
-        double age_s = field_number(carriers, "age_s", 0);
+        const struct gone_share *share = gone_answer_share(words[i].proxy, lun);
+        enum gone_carrier carrier = gone_share_carrier(share, peer->name);
 
-        if (!field_has(hosts, peer->name))
+        if (carrier == GONE_CARRIED_NOTHING)
             continue;
-        t.age_s = t.carried ? MIN(t.age_s, age_s) : age_s;
+        if (!t.carried || share->carriers_age_s < t.age_s)
+            t.age_s = share->carriers_age_s;
         t.carried = true;
-        t.unfenced |= field_true(hosts, peer->name);
+        t.unfenced |= carrier == GONE_CARRIED_UNFENCED;
     }
     return t;
 }
@@ -439,46 +341,33 @@ is_silent_carrier(const struct gone *g, const struct gone_word *words,
 
 /* ---- whom to fence ------------------------------------------------------- */
 
-/* Proxies up to 0.4.0 say so only in words. */
-static bool
-retries_registration(const json_t *share)
-{
-    if (field_has(share, "register_failed"))
-        return field_true(share, "register_failed");
-    return strstr(field_text(share, "reason"), "cannot register");
-}
-
 /* A proxy that tries to register is fencing its own keys.  A second fence could
  * miss a key whose abort is still waiting. */
 static bool
-is_stuck(const json_t *share, bool blocks)
+is_stuck(const struct gone_share *share, bool blocks)
 {
     if (is_overdue(share))
         return true;
-    if (field_is(share, "state", "drained"))
-        return blocks && field_has(share, "idle_s");
-    if (!field_is(share, "state", "waiting") || retries_registration(share))
+    if (strcmp(share->state, "drained") == 0)
+        return blocks;
+    if (strcmp(share->state, "waiting") != 0 || share->register_failed)
         return false;
     /* A host that has booted without paths cannot fence its old keys.  Over
-     * iSCSI they count as orphans.  A proxy without idle_s is too old to tell. */
-    return blocks || (!is_settled(share) && field_has(share, "lun_status") &&
-                      (!field_has(share, "idle_s") ||
-                       field_number(json_object_get(share, "lun_status"),
-                                    "orphans", 0) > 0));
+     * iSCSI they count as orphans. */
+    return blocks || (!share->settled && share->orphans > 0);
 }
 
 /* Its proxy is clear and keeps serving, but one of its writes may be in the array. */
 static bool
-has_doubt(const json_t *share, const json_t *line, struct gone_target *t)
+has_doubt(const struct gone_share *share, const json_t *line,
+          struct gone_target *t)
 {
-    const json_t *doubt = json_object_get(share, "doubt");
-
-    if (!doubt || (line && !field_true(line, "clear")) ||
+    if (!share->has_doubt || (line && !field_true(line, "clear")) ||
         !rule_kept(RULE_CARRIED))
         return false;
-    t->carrier = t->dated = true;
-    t->idle_s = field_number(doubt, "age_s", 0);
-    t->epoch = field_number(doubt, "epoch", 0);
+    t->carrier = true;
+    t->idle_s = share->doubt_age_s;
+    t->epoch = share->doubt_epoch;
     return true;
 }
 
@@ -488,7 +377,7 @@ gone_target_of(const struct gone *g, const struct gone_word *words, size_t host,
                struct gone_target *t)
 {
     const struct gone_word *w = &words[host];
-    const json_t *share = share_of(w->proxy, l->name);
+    const struct gone_share *share = gone_answer_share(w->proxy, l->name);
     struct testimony said = testimony_about(g, words, w->peer, l->name);
     bool other_died = concerns_but(g, l, w->peer);
 
@@ -501,9 +390,11 @@ gone_target_of(const struct gone *g, const struct gone_word *words, size_t host,
         .port_closed = w->port_closed,
     };
     if (w->proxy) {
+        if (!share || *share->defect)
+            return false;
         t->carrier = is_overdue(share);
-        t->dated = field_has(share, "idle_s");
-        t->idle_s = field_number(share, "idle_s", 0);
+        t->dated = true;
+        t->idle_s = share->idle_s;
         return is_stuck(share, t->blocks) ||
                ((other_died || said.carried) && has_doubt(share, line, t));
     }
@@ -540,18 +431,23 @@ text_or_null(const char *text)
 static json_t *
 line_of(const char *peer, const char *lun, const struct finding *f)
 {
-    return json_pack("{s:s, s:s, s:b, s:b, s:b, s:o, s:o, s:o*}", "peer", peer,
-                     "lun", lun, "clear", (int)f->clear, "off", (int)f->off,
-                     "stale", (int)f->stale, "reason",
+    return json_pack("{s:s, s:s, s:b, s:b, s:b, s:o, s:o}", "peer", peer, "lun",
+                     lun, "clear", (int)f->clear, "off", (int)f->off, "stale",
+                     (int)f->stale, "reason",
                      text_or_null(f->clear ? NULL : f->reason), "advice",
-                     text_or_null(advice_texts[f->advice]), "unverified",
-                     f->unverified ? json_true() : NULL);
+                     text_or_null(advice_texts[f->advice]));
 }
 
 json_t *
 gone_clear_line(const char *peer, const char *lun)
 {
     return line_of(peer, lun, &(struct finding){.clear = true});
+}
+
+static bool
+may_have_old_keys(const struct gone_share *share)
+{
+    return share && (*share->defect || share->unfenced);
 }
 
 json_t *
@@ -573,15 +469,13 @@ gone_lines(const struct gone *g, const struct gone_word *words)
                 continue;
             /* A dead host that has booted answers only for its old keys. */
             if (!g->any && !concerns_but(g, l, peer) &&
-                !field_true(share_of(w->proxy, l->name), "unfenced"))
+                !may_have_old_keys(gone_answer_share(w->proxy, l->name)))
                 continue;
             f = silent_carrier || concerns_but(g, l, peer)
                     ? judge_word(g, w, l->name)
                     : judge_known(g, w, l->name);
             /* With --any, no host can be added to the command. */
-            if (g->any &&
-                (f.advice == WAIT_OR_OFF || f.advice == START_OR_OFF ||
-                 f.advice == START_HEALTH_OR_OFF))
+            if (g->any && (f.advice == WAIT_OR_OFF || f.advice == START_OR_OFF))
                 f.advice = RESTORE_OR_FORCE;
             field_append(&lines, line_of(peer->name, l->name, &f));
         }

@@ -26,14 +26,13 @@ struct gone {
 struct gone_word {
     const struct config_host *peer;
     /* Its proxy's own answer, authenticated and made since the beginning
-     * (ctl_proxies.h); NULL: none.  Unless it is "legacy", it alone counts. */
-    const json_t *proxy;
+     * (ctl_proxies.h); NULL: none. */
+    const struct gone_answer *proxy;
     const char *proxy_error; /* why there is none */
     double proxy_after_s;    /* how long after the beginning it was asked for */
-    bool plain; /* detour-health speaks plain HTTP: anybody may have answered */
-    const json_t *status; /* its detour-health's /status; NULL: none */
-    const char *error;    /* why there is none; else not looked at */
-    double after_s;       /* how long after the beginning it was asked for */
+    /* Without one: the proxy's status from its detour-health, over TLS; or NULL.
+     * It never makes a peer clear. */
+    const struct gone_answer *relayed;
     bool off;             /* so it was since the beginning, and kept nothing */
     bool alive;           /* said to be off, and was heard */
     bool unreachable;     /* ctl_unreachable.h */
@@ -52,9 +51,6 @@ bool gone_concerns(const struct gone *g, const struct config_lun *l);
  * those that are off, it was heard all the same. */
 bool gone_asks(const struct gone *g, const struct config_host *h, bool alive);
 
-/* gone_needs_health - does the answer of this peer's detour-health matter? */
-bool gone_needs_health(const struct gone_word *w);
-
 /* gone_lines - one for each LUN and each other member of it, also those that
  * are alive, since they may hold what the other dead ones wrote:
  *
@@ -63,8 +59,8 @@ bool gone_needs_health(const struct gone_word *w);
  * A peer is clear for a LUN when its proxy, asked since the beginning, has no
  * session of those hosts, no write that was given up and may still come, and
  * has waited for what a killed predecessor left; or when it is off, and what it
- * held with it.  stale: its word is older than the beginning and counts for
- * nothing, ask again.  reason and advice are null when it is clear.
+ * held with it.  stale: it is too early to tell whether a client is alive, so ask
+ * again.  reason and advice are null when it is clear.
  *
  * With g->any, a session counts unless its client has shown since the beginning
  * that it is alive, even if it is idle.  Peers that do not answer, and
@@ -72,9 +68,7 @@ bool gone_needs_health(const struct gone_word *w);
  * is unreachable.  A silent peer also counts if a host that has booted says that
  * it has carried its writes.
  *
- * An answer over plain HTTP counts only for a peer whose proxy has shown that
- * it lacks the direct query, and only if it agrees with what that proxy does
- * report.  Such a line has "unverified": true.
+ * An incomplete answer is never clear, and does not get its host fenced.
  *
  * shapes:  words holds one for each host of the configuration, in its order
  * errors:  NULL when there is no memory

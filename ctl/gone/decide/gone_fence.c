@@ -3,11 +3,11 @@
 #include "ctl/gone/decide/gone_fence.h"
 
 #include <math.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/rules.h"
-#include "health/judge/fields.h"
 
 #define NEVER_S ((double)INFINITY)
 
@@ -20,35 +20,33 @@ struct facts {
     double aborted; /* the last epoch whose abort has completed */
 };
 
-static const json_t *
+static const struct gone_report *
 answer_of(const struct gone_view *v, size_t member)
 {
-    const json_t *answer = v->answers[member];
-    const char *id = field_text(answer, "id");
+    const struct gone_report *answer = v->answers[member];
 
-    return *id && *v->id && strcmp(id, v->id) != 0 ? NULL : answer;
+    if (answer && *answer->id && *v->id && strcmp(answer->id, v->id) != 0)
+        return NULL;
+    return answer;
 }
 
 static bool
-fence_is(const json_t *answer, const char *state)
+fence_is(const struct gone_report *answer, enum gone_fence_state state)
 {
-    return field_is(json_object_get(answer, "fence"), "state", state);
+    return answer && answer->fence == state;
 }
 
 static double
-fence_age_s(const json_t *answer)
+fence_age_s(const struct gone_report *answer)
 {
-    return fence_is(answer, "done")
-               ? field_number(json_object_get(answer, "fence"), "age_s",
-                              NEVER_S)
-               : NEVER_S;
+    return fence_is(answer, GONE_FENCE_DONE) ? answer->fence_age_s : NEVER_S;
 }
 
 /* The answer with the last completed fence of all targets, or NULL. */
-static const json_t *
+static const struct gone_report *
 last_fence(const struct gone_view *v)
 {
-    const json_t *last = NULL;
+    const struct gone_report *last = NULL;
 
     for (size_t i = 0; i < LUN_MEMBERS_MAX; i++)
         if (fence_age_s(answer_of(v, i)) < fence_age_s(last))
@@ -62,29 +60,31 @@ facts_of(const struct gone_view *v, size_t fencer, size_t target)
     struct facts f = {.heard_s = NEVER_S, .unfinished_s = NEVER_S};
 
     for (size_t i = 0; i < LUN_MEMBERS_MAX; i++) {
-        const json_t *h =
-            json_array_get(json_object_get(answer_of(v, i), "hosts"), target);
+        const struct gone_report *answer = answer_of(v, i);
+        const struct gone_report_host *h;
 
-        f.key |= i == fencer && field_true(h, "key");
-        f.was_off |= field_true(h, "off") && answer_of(v, i) == last_fence(v);
-        f.heard_here |=
-            i == v->self && field_number(h, "heard_s", NEVER_S) < v->quiet_s;
-        f.aborted = MAX(f.aborted, field_number(h, "aborted", 0));
-        f.fenced |= field_true(h, "fenced");
-        f.heard_s = MIN(f.heard_s, field_number(h, "heard_s", NEVER_S));
-        f.unfinished_s =
-            MIN(f.unfinished_s, field_number(h, "unfinished_s", NEVER_S));
+        if (!answer || !answer->knows_targets)
+            continue;
+        h = &answer->hosts[target];
+        f.key |= i == fencer && h->key;
+        f.was_off |= h->off && answer == last_fence(v);
+        f.heard_here |= i == v->self && h->heard_s < v->quiet_s;
+        f.aborted = MAX(f.aborted, h->aborted);
+        f.fenced |= h->fenced;
+        f.heard_s = MIN(f.heard_s, h->heard_s);
+        f.unfinished_s = MIN(f.unfinished_s, h->unfinished_s);
     }
     return f;
 }
 
 static int
-fitness(const json_t *answer)
+fitness(const struct gone_report *answer)
 {
-    if (!json_is_array(json_object_get(answer, "hosts")) ||
-        field_has(answer, "unable"))
-        return field_has(answer, "unable");
-    return (field_true(answer, "ready") ? 4 : 2) + fence_is(answer, "running");
+    if (!answer)
+        return 0;
+    if (*answer->unable)
+        return 1;
+    return (answer->ready ? 4 : 2) + fence_is(answer, GONE_FENCE_RUNNING);
 }
 
 /* All askers choose the same proxy.  Two would each see the other take a key,
@@ -172,11 +172,10 @@ other_may_have_died(const struct gone_view *v, size_t fencer, size_t target)
 static double
 spacing_s(const struct gone_view *v)
 {
-    double repeats =
-        field_number(json_object_get(last_fence(v), "fence"), "repeats", 0);
+    const struct gone_report *last = last_fence(v);
+    double repeats = last ? last->repeats : 0;
 
-    return clock_patience_ms(GONE_SPACING_MS,
-                             (unsigned)MIN(MAX(repeats, 0), 32),
+    return clock_patience_ms(GONE_SPACING_MS, (unsigned)MIN(repeats, 32),
                              GONE_SPACING_MOST_MS) /
            1000.0;
 }
@@ -284,14 +283,14 @@ static void
 decide_refused(const struct gone_view *v, double fence_s,
                struct gone_decision *d)
 {
-    const json_t *answer = answer_of(v, d->fencer);
+    const struct gone_report *answer = answer_of(v, d->fencer);
 
     d->step = step_for_targets(v, fence_s, d);
     if (d->step == GONE_NOTHING || d->step == GONE_SPARED ||
         d->step == GONE_FENCED)
         return;
     d->step = GONE_FAILED;
-    d->why = fitness(answer) > 0 ? field_text(answer, "unable") : NULL;
+    d->why = answer ? answer->unable : NULL;
     d->refused = true;
 }
 
@@ -302,7 +301,7 @@ static bool
 any_knows_targets(const struct gone_view *v)
 {
     for (size_t i = 0; i < LUN_MEMBERS_MAX; i++)
-        if (field_has(answer_of(v, i), "hosts"))
+        if (answer_of(v, i) && answer_of(v, i)->knows_targets)
             return true;
     return false;
 }
@@ -311,7 +310,7 @@ static bool
 refusal_may_pass(const struct gone_view *v)
 {
     for (size_t i = 0; i < LUN_MEMBERS_MAX; i++)
-        if (field_number(answer_of(v, i), "unable_s", NEVER_S) < GONE_OWN_S)
+        if (answer_of(v, i) && answer_of(v, i)->unable_s < GONE_OWN_S)
             return true;
     return false;
 }
@@ -359,9 +358,10 @@ struct gone_decision
 gone_fence_decide(const struct gone_view *v)
 {
     struct gone_decision d = {.fencer = choose_fencer(v)};
-    const json_t *answer = answer_of(v, d.fencer);
+    const struct gone_report *answer = answer_of(v, d.fencer);
     double fence_s = fence_age_s(last_fence(v));
-    bool pending = fence_is(answer, "running") || fence_is(answer, "failed");
+    bool pending = fence_is(answer, GONE_FENCE_RUNNING) ||
+                   fence_is(answer, GONE_FENCE_FAILED);
 
     if (v->incomplete && v->incomplete_s < GONE_ANSWERS_S &&
         v->after_s < fence_s && !v->returned) {
@@ -373,14 +373,13 @@ gone_fence_decide(const struct gone_view *v)
         d.step = GONE_FENCED;
     } else if (find_covered(v, &d)) {
         d.step = GONE_COVERED;
-    } else if (fence_is(answer, "running")) {
+    } else if (fence_is(answer, GONE_FENCE_RUNNING)) {
         d.step = GONE_RUNNING;
-    } else if (!v->returned &&
-               (fitness(answer) == 0 || field_has(answer, "unable"))) {
+    } else if (!v->returned && (!answer || *answer->unable)) {
         decide_refused(v, fence_s, &d);
-    } else if (fence_is(answer, "failed")) {
+    } else if (fence_is(answer, GONE_FENCE_FAILED)) {
         d.step = GONE_FAILED;
-        d.why = field_text(json_object_get(answer, "fence"), "error");
+        d.why = answer->fence_error;
     } else {
         d.step = step_for_targets(v, fence_s, &d);
         if ((d.step == GONE_SPARED || d.step == GONE_NOTHING) &&

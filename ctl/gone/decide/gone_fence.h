@@ -27,11 +27,11 @@
 #ifndef DETOUR_CTL_HA_GONE_FENCE_H
 #define DETOUR_CTL_HA_GONE_FENCE_H
 
-#include <jansson.h>
 #include <stdbool.h>
 #include <stddef.h>
 
 #include "common/config/config.h"
+#include "ctl/gone/decide/gone_answer.h"
 #include "lun/lun.h"
 
 /* A proxy that restarts, or registers again, is back within this time. */
@@ -83,8 +83,8 @@ struct gone_target {
 struct gone_view {
     struct gone_target targets[LUN_MEMBERS_MAX];
     size_t ntargets;
-    /* Of each member, about the targets: proxy/share/share_fence.h.  NULL: none. */
-    json_t *answers[LUN_MEMBERS_MAX];
+    /* Of each member, about the targets.  NULL: none, or an incomplete one. */
+    struct gone_report *answers[LUN_MEMBERS_MAX];
     size_t self;     /* this host among them; or LUN_MEMBERS_MAX */
     const char *id;  /* the LUN's identity on this host, or "" */
     double after_s;  /* they were asked for this long after the question */
@@ -101,7 +101,7 @@ struct gone_view {
 };
 
 enum gone_step {
-    GONE_NOTHING,  /* no fence is wanted, or no proxy knows the request */
+    GONE_NOTHING,  /* no fence is wanted */
     GONE_WATCH,    /* ask the targets again first */
     GONE_STARTING, /* the same, because one may be booting */
     GONE_SPACED,   /* a fence is needed, but the last one is too recent */

@@ -46,21 +46,17 @@ static const struct config_host *dead[2] = {&hosts[1], &hosts[2]};
 #define QUIET "'sessions': [], 'lun_status': {'orphans': 0}"
 #define OF_B(writes, connections)                                              \
     "'sessions': [{'host': 'd', 'unfinished_writes': 9,"                       \
-    "              'connections': [{}]},"                                      \
-    "             {'host': 'b', 'client': null,"                               \
+    "              'connections': [{}], 'silent_s': 0},"                       \
+    "             {'host': 'b', 'client': null, 'silent_s': 0,"                \
     "              'unfinished_writes': " writes ","                           \
     "              'connections': [" connections "]}],"                        \
     " 'lun_status': {'orphans': 0}"
-#define SERVING       "'state': 'serving', 'reason': 'registered'"
-#define SHARE(fields) "{'lun': 'vm1', " fields "}"
-#define PROXY(share)                                                           \
-    "{'name': 'proxy', 'answers': true, 'asked_s': 0.5, 'error': null,"        \
-    " 'answer': {'process': 'proxy', 'host': 'c', 'luns': ["                   \
-    "   {'lun': 'vm2', " SERVING ", " QUIET "}, " share "]}}"
-#define STATUS(process)                                                        \
-    "{'cluster': 'lab', 'host': 'c', 'processes': ["                           \
-    "  {'name': 'plugin-vm1-x', 'answers': false}, " process "]}"
-#define SAYS(fields) STATUS(PROXY(SHARE(fields)))
+#define SERVING "'state': 'serving', 'settled': true, 'inherited': false"
+/* A later field replaces an earlier one. */
+#define SAYS(fields)                                                           \
+    "{'host': 'c', 'luns': [{'lun': 'vm1', 'state': 'waiting', 'reason': '',"  \
+    " 'settled': false, 'inherited': true, 'unfenced': false, 'idle_s': 9,"    \
+    " 'register_failed': false, " QUIET ", " fields "}]}"
 
 static json_t *
 parse(const char *text)
@@ -78,6 +74,15 @@ parse(const char *text)
     return o;
 }
 
+/* NULL for NULL */
+static struct gone_answer *
+answer_of(const char *text)
+{
+    json_auto_t *json = text ? parse(text) : NULL;
+
+    return gone_answer_parse(json);
+}
+
 /* The hosts that have none of these n words were not asked. */
 static json_t *
 lines_of(const struct gone *g, const struct gone_word *words, size_t n)
@@ -85,57 +90,39 @@ lines_of(const struct gone *g, const struct gone_word *words, size_t n)
     struct gone_word each[sizeof hosts / sizeof hosts[0]];
 
     for (size_t i = 0; i < config.nhosts; i++)
-        each[i] = (struct gone_word){.peer = &hosts[i], .error = "not asked"};
+        each[i] = (struct gone_word){.peer = &hosts[i]};
     for (size_t i = 0; i < n; i++)
         each[words[i].peer - hosts] = words[i];
     return gone_lines(g, each);
 }
 
-/* The line on c's vm1, b being dead; NULL: c said nothing. */
+/* The line on c's vm1, b being dead.  proxy and relayed may be NULL. */
 static json_t *
-line_of(const char *text, double after_s)
+line_with(const struct gone_answer *proxy, const struct gone_answer *relayed)
 {
     const struct gone g = {&config, dead, 1, "vm1", false};
-    json_t *status = text ? parse(text) : NULL, *lines, *line;
     const struct gone_word w = {.peer = &hosts[2],
-                                .status = status,
-                                .error = "connection refused",
-                                .after_s = after_s};
+                                .proxy = proxy,
+                                .proxy_error = "refused",
+                                .proxy_after_s = AFTER_S,
+                                .relayed = relayed};
+    json_auto_t *lines = lines_of(&g, &w, 1);
+    json_t *line = json_incref(json_array_get(lines, 0));
 
-    lines = lines_of(&g, &w, 1);
     assert_int_equal(json_array_size(lines), 2);
-    line = json_incref(json_array_get(lines, 0));
     assert_true(field_is(line, "peer", "c") && field_is(line, "lun", "vm1"));
-    json_decref(lines);
-    json_decref(status);
     return line;
 }
 
-/* The line on c's vm1 with plain HTTP; proxy and health may be NULL. */
-static void
-assert_plain(const char *proxy, const char *health, bool clear, bool unverified)
+static json_t *
+line_of(const char *text)
 {
-    const struct gone g = {&config, dead, 1, "vm1", false};
-    json_t *direct = proxy ? parse(proxy) : NULL;
-    json_t *status = health ? parse(health) : NULL;
-    const struct gone_word w = {.peer = &hosts[2],
-                                .proxy = direct,
-                                .proxy_error = "refused",
-                                .plain = true,
-                                .status = status,
-                                .error = "refused",
-                                .after_s = AFTER_S};
-    json_t *lines = lines_of(&g, &w, 1), *line = json_array_get(lines, 0);
+    struct gone_answer *answer = answer_of(text);
+    json_t *line = line_with(answer, NULL);
 
-    assert_int_equal(json_is_true(json_object_get(line, "clear")), clear);
-    assert_int_equal(field_has(line, "unverified"), unverified);
-    json_decref(lines);
-    json_decref(status);
-    json_decref(direct);
+    gone_answer_destroy(answer);
+    return line;
 }
-
-#define DIRECT(fields) "{'legacy': false, 'luns': [" SHARE(fields) "]}"
-#define LEGACY(fields) "{'legacy': true, 'luns': [{'lun': 'vm1'" fields "}]}"
 
 /* Whether a VM may start on b, given c's answer and the unreachable hosts.  The
  * other hosts hold nothing. */
@@ -145,8 +132,9 @@ any_is_clear(const char *proxy, size_t unreachable)
     static const struct config_host *down[] = {&hosts[3], &hosts[2]};
     struct config on_b = config;
     const struct gone g = {&on_b, down, unreachable, "vm1", true};
-    json_t *quiet = parse(DIRECT(SERVING ", " QUIET)), *lines;
-    json_t *of_c = proxy ? parse(proxy) : NULL;
+    struct gone_answer *quiet = answer_of(SAYS(SERVING));
+    struct gone_answer *of_c = answer_of(proxy);
+    json_t *lines;
     const struct gone_word words[] = {
         {.peer = &hosts[1], .proxy = quiet},
         {.peer = &hosts[2], .proxy = of_c, .proxy_after_s = AFTER_S},
@@ -158,16 +146,16 @@ any_is_clear(const char *proxy, size_t unreachable)
     lines = lines_of(&g, words, 3);
     clear = gone_clear(lines);
     json_decref(lines);
-    json_decref(of_c);
-    json_decref(quiet);
+    gone_answer_destroy(of_c);
+    gone_answer_destroy(quiet);
     return clear;
 }
 
 #define OF_D(fields)                                                           \
-    DIRECT(SERVING ", 'lun_status': {'orphans': 0}, 'sessions':"               \
-                   " [{'host': 'd', 'unfinished_writes': 1, " fields "}]")
+    SAYS(SERVING ", 'lun_status': {'orphans': 0}, 'sessions':"                 \
+                 " [{'host': 'd', 'unfinished_writes': 1, " fields "}]")
 #define UNSETTLED(inherited)                                                   \
-    DIRECT("'state': 'waiting', 'inherited': " inherited ", " QUIET)
+    SAYS("'state': 'waiting', 'inherited': " inherited ", " QUIET)
 
 static void
 test_gone_any_waits_unless_the_client_was_heard_since(void **state)
@@ -184,16 +172,6 @@ test_gone_any_waits_unless_the_client_was_heard_since(void **state)
 }
 
 static void
-test_gone_any_judges_an_older_proxy_by_its_connections(void **state)
-{
-    (void)state;
-    assert_true(any_is_clear(OF_D("'connections': 1"), 0));
-    assert_false(any_is_clear(OF_D("'connections': 1"), 1));
-    assert_false(any_is_clear(OF_D("'connections': 0"), 0));
-    assert_true(any_is_clear(LEGACY(""), 0));
-}
-
-static void
 test_gone_any_ignores_a_host_that_booted_without_paths(void **state)
 {
     (void)state;
@@ -207,47 +185,14 @@ static void
 test_gone_any_two_unreachable_hosts_are_not_clear(void **state)
 {
     (void)state;
-    assert_true(any_is_clear(DIRECT(SERVING ", " QUIET), 1));
+    assert_true(any_is_clear(SAYS(SERVING ", " QUIET), 1));
     assert_false(any_is_clear(NULL, 2));
-}
-
-static void
-test_gone_plain_http_alone_is_not_believed(void **state)
-{
-    (void)state;
-    assert_plain(NULL, SAYS(SERVING ", " QUIET), false, false);
-}
-
-static void
-test_gone_direct_answer_overrules_plain_http(void **state)
-{
-    (void)state;
-    assert_plain(DIRECT(SERVING ", " QUIET), NULL, true, false);
-    assert_plain(DIRECT(SERVING ", " OF_B("1", "")), SAYS(SERVING ", " QUIET),
-                 false, false);
-    assert_plain(DIRECT(SERVING ", 'lun_status': {'orphans': 0}"),
-                 SAYS(SERVING ", " QUIET), false, false);
-}
-
-static void
-test_gone_older_proxy_must_agree_with_plain_http(void **state)
-{
-    (void)state;
-    assert_plain(LEGACY(", 'sessions': 0"), SAYS(SERVING ", " QUIET), true,
-                 true);
-    assert_plain(LEGACY(", 'sessions': 1"), SAYS(SERVING ", " QUIET), false,
-                 false);
-    assert_plain(LEGACY(""), SAYS(SERVING ", " QUIET), false, false);
-    assert_plain(LEGACY(""),
-                 SAYS("'state': 'drained', 'settled': true, " QUIET), true,
-                 true);
-    assert_plain(LEGACY(", 'sessions': 0"), NULL, false, false);
 }
 
 static void
 assert_clear(const char *text)
 {
-    json_t *line = line_of(text, AFTER_S);
+    json_t *line = line_of(text);
 
     if (!json_is_true(json_object_get(line, "clear")))
         fail_msg("not clear: %s", field_text(line, "reason"));
@@ -258,7 +203,7 @@ assert_clear(const char *text)
 static void
 assert_not_clear(const char *text, const char *reason, const char *advice)
 {
-    json_t *line = line_of(text, AFTER_S);
+    json_t *line = line_of(text);
 
     assert_true(json_is_false(json_object_get(line, "clear")));
     assert_true(json_is_false(json_object_get(line, "stale")));
@@ -269,7 +214,7 @@ assert_not_clear(const char *text, const char *reason, const char *advice)
 
 #define WAIT    "wait, or power that peer off and add it to the command"
 #define COMPARE "compare the configurations"
-#define RELEASE "compare the releases"
+#define RELEASE "upgrade that host if it runs a release before 0.6.0"
 
 /* ---- nobody, or somebody else, answers -------------------------------------
  */
@@ -279,8 +224,42 @@ test_gone_host_without_an_answer(void **state)
 {
     (void)state;
     assert_not_clear(
-        NULL, "its detour-health does not answer: connection refused",
-        "start its detour-health, or power it off and add it to the command");
+        NULL, "its proxy does not answer: refused",
+        "start its proxy, or power it off and add it to the command");
+}
+
+#define HEALTH(cluster, answers, proxy)                                        \
+    "{'cluster': '" cluster "', 'processes': [{'name': 'proxy',"               \
+    " 'answers': " answers ", 'answer': " proxy "}]}"
+
+static void
+assert_explained(const char *text, const struct config_host *host,
+                 const char *reason)
+{
+    json_auto_t *status = parse(text);
+    struct gone_answer *relayed = gone_answer_relayed(status, &config, host);
+    json_auto_t *line = line_with(NULL, relayed);
+
+    assert_false(field_true(line, "clear") || field_true(line, "stale"));
+    assert_string_equal(field_text(line, "reason"), reason);
+    gone_answer_destroy(relayed);
+}
+
+static void
+test_gone_health_explains_a_wait_but_does_not_end_it(void **state)
+{
+    const char *silent = "its proxy does not answer: refused";
+
+    (void)state;
+    assert_explained(HEALTH("lab", "true", SAYS(SERVING)), &hosts[2],
+                     "its proxy runs, but does not answer: refused");
+    assert_explained(
+        HEALTH("lab", "true", SAYS(SERVING ", " OF_B("2", ""))), &hosts[2],
+        "its proxy runs, but does not answer: refused (according to its "
+        "detour-health, 2 writes of b have not completed)");
+    assert_explained(HEALTH("work", "true", SAYS(SERVING)), &hosts[2], silent);
+    assert_explained(HEALTH("lab", "false", SAYS(SERVING)), &hosts[2], silent);
+    assert_explained(HEALTH("lab", "true", SAYS(SERVING)), &hosts[3], silent);
 }
 
 static void
@@ -296,102 +275,11 @@ test_gone_host_that_was_not_asked(void **state)
 }
 
 static void
-test_gone_answer_of_another_cluster_or_host(void **state)
-{
-    (void)state;
-    assert_not_clear("{'cluster': 'work', 'host': 'c', 'processes': [" PROXY(
-                         SHARE(SERVING ", " QUIET)) "]}",
-                     "host c of cluster work answers there", COMPARE);
-    assert_not_clear("{'cluster': 'lab', 'host': 'd', 'processes': [" PROXY(
-                         SHARE(SERVING ", " QUIET)) "]}",
-                     "host d of cluster lab answers there", COMPARE);
-    assert_not_clear("{}", "host  of cluster  answers there", COMPARE);
-}
-
-static void
-test_gone_no_proxy(void **state)
-{
-    (void)state;
-    assert_not_clear(
-        STATUS("{'name': 'plugin-vm1-y', 'answers': true}"),
-        "no proxy runs there",
-        "start its proxy, or power it off and add it to the command");
-}
-
-static void
-test_gone_proxy_that_is_silent_counts_for_nothing_it_said(void **state)
-{
-    (void)state;
-    assert_not_clear(
-        STATUS("{'name': 'proxy', 'answers': false, 'asked_s': 0.1,"
-               " 'error': 'no answer within 1 s', 'answer':"
-               " {'process': 'proxy', 'host': 'c', 'luns': [" SHARE(
-                   SERVING ", " QUIET) "]}}"),
-        "its proxy does not answer: no answer within 1 s", WAIT);
-}
-
-static void
-test_gone_proxy_of_another_host(void **state)
-{
-    (void)state;
-    assert_not_clear(
-        STATUS("{'name': 'proxy', 'answers': true, 'asked_s': 0.1, 'answer':"
-               " {'process': 'proxy', 'host': 'd', 'luns': [" SHARE(
-                   SERVING ", " QUIET) "]}}"),
-        "its proxy has another host name", COMPARE);
-}
-
-static void
 test_gone_lun_that_is_missing_at_the_peer(void **state)
 {
     (void)state;
-    assert_not_clear(
-        STATUS("{'name': 'proxy', 'answers': true, 'asked_s': 0.1, 'answer':"
-               " {'process': 'proxy', 'host': 'c', 'luns': []}}"),
-        "its proxy does not know the LUN", COMPARE);
-}
-
-/* ---- old answers -----------------------------------------------------------
- */
-
-static void
-assert_stale(double after_s, bool stale)
-{
-    json_t *line = line_of(SAYS(SERVING ", " QUIET), after_s);
-
-    assert_true(json_is_boolean(json_object_get(line, "stale")));
-    assert_int_equal(json_is_true(json_object_get(line, "stale")), stale);
-    assert_int_equal(json_is_true(json_object_get(line, "clear")), !stale);
-    json_decref(line);
-}
-
-/* The answer was asked for 0.5 s before, or 0.6 s, as pages are shared. */
-static void
-test_gone_answer_older_than_the_question_counts_for_nothing(void **state)
-{
-    (void)state;
-    assert_stale(0, true);
-    assert_stale(0.5, true);
-    assert_stale(0.6, true);
-    assert_stale(0.75, false);
-}
-
-#define AGED(age)                                                              \
-    STATUS("{'name': 'proxy', 'answers': true, 'age_s': 0.1, " age             \
-           " 'answer': {'process': 'proxy', 'host': 'c', 'luns': [" SHARE(     \
-               SERVING ", " QUIET) "]}}")
-
-static void
-test_gone_answer_without_an_age(void **state)
-{
-    const char *why = "it does not report the age of its proxy's answer";
-
-    (void)state;
-    assert_not_clear(AGED(""), why, RELEASE);
-    assert_not_clear(AGED("'asked_s': null,"), why, RELEASE);
-    assert_not_clear(AGED("'asked_s': '0.1',"), why, RELEASE);
-    assert_not_clear(AGED("'asked_s': -0.1,"), why, RELEASE);
-    assert_clear(AGED("'asked_s': 0,"));
+    assert_not_clear("{'luns': []}", "its proxy does not know the LUN",
+                     COMPARE);
 }
 
 /* ---- what the proxy has ----------------------------------------------------
@@ -402,7 +290,7 @@ test_gone_quiet_proxy_that_serves_or_drains(void **state)
 {
     (void)state;
     assert_clear(SAYS(SERVING ", " QUIET));
-    assert_clear(SAYS("'state': 'draining', " QUIET));
+    assert_clear(SAYS(SERVING ", 'state': 'draining'"));
 }
 
 static void
@@ -410,7 +298,8 @@ test_gone_sessions_of_others_do_not_matter(void **state)
 {
     (void)state;
     assert_clear(SAYS(SERVING ", 'sessions': [{'host': 'd',"
-                              " 'unfinished_writes': 3, 'connections': [{}]}],"
+                              " 'unfinished_writes': 3, 'connections': [{}],"
+                              " 'silent_s': 0}],"
                               " 'lun_status': {'orphans': 0}"));
 }
 
@@ -453,9 +342,9 @@ test_gone_writes_that_the_peers_kernel_failed(void **state)
         "wait, or restore that peer's paths; undrain it if it is drained");
     /* Their client may have died and booted again. */
     assert_false(
-        any_is_clear(DIRECT("'settled': true, 'unfenced': true, " QUIET), 0));
+        any_is_clear(SAYS("'settled': true, 'unfenced': true, " QUIET), 0));
     assert_false(
-        any_is_clear(DIRECT("'settled': true, 'unfenced': true, " QUIET), 1));
+        any_is_clear(SAYS("'settled': true, 'unfenced': true, " QUIET), 1));
 }
 
 static void
@@ -473,12 +362,6 @@ test_gone_proxy_that_waits_and_has_never_served(void **state)
              "false, 'sessions': [], 'lun_status': null"),
         "its proxy is waiting (cannot be opened) and has not served since it "
         "started, so writes of its predecessor may still reach the LUN",
-        WAIT);
-    /* a release that does not tell */
-    assert_not_clear(
-        SAYS("'state': 'drained', 'reason': 'drained', " QUIET),
-        "its proxy is drained (drained) and has not served since it started, "
-        "so writes of its predecessor may still reach the LUN",
         WAIT);
 }
 
@@ -508,17 +391,25 @@ static void
 test_gone_answers_that_lack_what_counts(void **state)
 {
     (void)state;
-    assert_not_clear(SAYS(SERVING ", 'lun_status': {'orphans': 0}"),
-                     "its proxy's answer cannot be understood", RELEASE);
-    assert_not_clear(SAYS(SERVING ", 'sessions': [], 'lun_status': null"),
-                     "its proxy's answer cannot be understood", RELEASE);
-    assert_not_clear(SAYS(SERVING ", 'sessions': [], 'lun_status':"
-                                  " {'orphans': '0'}"),
-                     "its proxy's answer cannot be understood", RELEASE);
-    assert_not_clear(SAYS(SERVING ", 'sessions': [{'connections': []}],"
-                                  " 'lun_status': {'orphans': 0}"),
-                     "its proxy does not report the hosts of its sessions",
-                     RELEASE);
+    assert_not_clear(SAYS(SERVING ", 'lun_status': null"),
+                     "its proxy does not report its abandoned writes", WAIT);
+    assert_not_clear(SAYS(SERVING ", 'lun_status': {'orphans': '0'}"),
+                     "its proxy's answer has no valid \"orphans\"", RELEASE);
+    assert_not_clear(SAYS(SERVING ", 'lun_status': {'orphans': -1}"),
+                     "its proxy's answer has no valid \"orphans\"", RELEASE);
+    assert_not_clear(SAYS(SERVING ", 'sessions': [{'connections': []}]"),
+                     "its proxy's answer has no valid \"host\"", RELEASE);
+    assert_not_clear(SAYS(SERVING ", 'sessions': {}"),
+                     "its proxy's answer has no valid \"sessions\"", RELEASE);
+    assert_not_clear(SAYS(SERVING ", 'doubt': {'age_s': 3}"),
+                     "its proxy's answer has no valid \"epoch\"", RELEASE);
+    assert_not_clear(SAYS(SERVING ", 'carriers': {'age_s': 3}"),
+                     "its proxy's answer has no valid \"carriers\"", RELEASE);
+    assert_not_clear("{'luns': [{'lun': 'vm1', 'refused': true}]}",
+                     "its proxy refuses the query", RELEASE);
+    assert_false(any_is_clear(OF_D("'connections': 1"), 0));
+    assert_null(answer_of("{}"));
+    assert_null(answer_of("{'luns': [{'state': 'serving'}]}"));
 }
 
 /* Its state is somebody else's text, of any length. */
@@ -535,7 +426,7 @@ test_gone_long_reasons_stay_utf8(void **state)
             memcpy(&reason[i], "\xc3\xa4", 3);
         snprintf(text, sizeof text,
                  SAYS("'state': 'waiting', 'reason': '%s', " QUIET), reason);
-        line = line_of(text, AFTER_S);
+        line = line_of(text);
         assert_true(strlen(field_text(line, "reason")) > 300);
         json_decref(line);
     }
@@ -545,9 +436,9 @@ test_gone_long_reasons_stay_utf8(void **state)
  */
 
 static const struct gone_word silent[] = {
-    {.peer = &hosts[3], .error = "-"},
-    {.peer = &hosts[0], .error = "-"},
-    {.peer = &hosts[2], .error = "-"},
+    {.peer = &hosts[3]},
+    {.peer = &hosts[0]},
+    {.peer = &hosts[2]},
 };
 
 static void
@@ -588,8 +479,8 @@ test_gone_host_without_power_has_nothing_left(void **state)
 {
     const struct gone g = {&config, dead, 1, "vm1", false};
     const struct gone_word words[] = {
-        {.peer = &hosts[2], .error = "-", .off = true},
-        {.peer = &hosts[3], .error = "-"},
+        {.peer = &hosts[2], .off = true},
+        {.peer = &hosts[3]},
     };
     json_t *lines = lines_of(&g, words, 2);
     const json_t *c = json_array_get(lines, 0), *d = json_array_get(lines, 1);
@@ -608,9 +499,10 @@ static void
 test_gone_host_that_is_heard_may_hold_what_the_dead_wrote(void **state)
 {
     const struct gone g = {&config, dead, 2, NULL, false};
-    json_t *status = parse(SAYS(SERVING ", " OF_B("1", "{}"))), *lines;
+    struct gone_answer *answer = answer_of(SAYS(SERVING ", " OF_B("1", "{}")));
     const struct gone_word c = {
-        .peer = &hosts[2], .status = status, .after_s = AFTER_S, .alive = true};
+        .peer = &hosts[2], .proxy = answer, .alive = true};
+    json_t *lines;
 
     (void)state;
     lines = lines_of(&g, &c, 1);
@@ -622,7 +514,7 @@ test_gone_host_that_is_heard_may_hold_what_the_dead_wrote(void **state)
     assert_true(field_is(json_array_get(lines, 3), "lun", "far"));
     assert_true(field_is(json_array_get(lines, 3), "peer", "d"));
     json_decref(lines);
-    json_decref(status);
+    gone_answer_destroy(answer);
 }
 
 static void
@@ -643,9 +535,9 @@ test_gone_session_of_the_second_dead_host_counts(void **state)
 {
     const struct config_host *both[] = {&hosts[3], &hosts[1]};
     const struct gone g = {&config, both, 2, "vm1", false};
-    json_t *status = parse(SAYS(SERVING ", " OF_B("0", "{}"))), *lines;
-    const struct gone_word w = {
-        .peer = &hosts[2], .status = status, .after_s = AFTER_S};
+    struct gone_answer *answer = answer_of(SAYS(SERVING ", " OF_B("0", "{}")));
+    const struct gone_word w = {.peer = &hosts[2], .proxy = answer};
+    json_t *lines;
 
     (void)state;
     lines = lines_of(&g, &w, 1);
@@ -655,7 +547,7 @@ test_gone_session_of_the_second_dead_host_counts(void **state)
     assert_non_null(strstr(field_text(json_array_get(lines, 0), "reason"),
                            "2 connections, 9 writes"));
     json_decref(lines);
-    json_decref(status);
+    gone_answer_destroy(answer);
 }
 
 static void
@@ -681,7 +573,7 @@ static bool
 target_of(const struct gone *g, const char *of_c, const char *of_d,
           const char *line_text, struct gone_target *t)
 {
-    json_auto_t *c = of_c ? parse(of_c) : NULL, *d = of_d ? parse(of_d) : NULL;
+    struct gone_answer *c = answer_of(of_c), *d = answer_of(of_d);
     json_auto_t *line = parse(line_text);
     const struct gone_word words[] = {
         {.peer = &hosts[0]},
@@ -689,8 +581,11 @@ target_of(const struct gone *g, const char *of_c, const char *of_d,
         {.peer = &hosts[2], .proxy = c, .unreachable = !c},
         {.peer = &hosts[3], .proxy = d},
     };
+    bool found = gone_target_of(g, words, 2, &luns[0], line, t);
 
-    return gone_target_of(g, words, 2, &luns[0], line, t);
+    gone_answer_destroy(c);
+    gone_answer_destroy(d);
+    return found;
 }
 
 static bool
@@ -709,26 +604,76 @@ test_gone_fences_a_peer_that_answers_only_if_it_is_stuck(void **state)
     const char *holds = "{'clear': false}", *clear = "{'clear': true}";
 
     (void)state;
-    assert_true(is_target(DIRECT(PATHLESS "'settled': true"), holds));
-    assert_true(is_target(DIRECT(PATHLESS QUIET), clear));
-    assert_false(is_target(DIRECT(PATHLESS "'settled': true, " QUIET), clear));
+    assert_true(is_target(SAYS(PATHLESS "'settled': true"), holds));
+    assert_false(is_target(SAYS(PATHLESS "'settled': true, " QUIET), clear));
     assert_false(
-        is_target(DIRECT(PATHLESS "'settled': true"), "{'stale': true}"));
-    assert_false(is_target(DIRECT(PATHLESS "'idle_s': 9, " QUIET), clear));
+        is_target(SAYS(PATHLESS "'settled': true"), "{'stale': true}"));
+    assert_false(is_target(SAYS(PATHLESS "'idle_s': 9, " QUIET), clear));
     assert_true(is_target(
-        DIRECT(PATHLESS "'idle_s': 9, 'lun_status': {'orphans': 1}"), clear));
-    assert_false(is_target(DIRECT(SERVING), holds));
-    assert_false(is_target(
-        DIRECT("'state': 'waiting', 'reason': 'cannot register: x'"), holds));
-    assert_false(is_target(DIRECT(PATHLESS "'register_failed': true"), holds));
-    assert_true(is_target(DIRECT("'state': 'waiting', 'register_failed': "
-                                 "false, 'reason': 'cannot register: x'"),
+        SAYS(PATHLESS "'idle_s': 9, 'lun_status': {'orphans': 1}"), clear));
+    assert_false(is_target(SAYS(SERVING), holds));
+    assert_false(is_target(SAYS(PATHLESS "'register_failed': true"), holds));
+    assert_true(is_target(SAYS("'state': 'waiting', 'register_failed': "
+                               "false, 'reason': 'cannot register: x'"),
                           holds));
 }
 
+/* The caller frees it. */
+static char *
+without(const char *text, const char *key)
+{
+    json_auto_t *json = parse(text);
+    json_t *share = json_array_get(json_object_get(json, "luns"), 0);
+
+    assert_int_equal(json_object_del(share, key), 0);
+    return json_dumps(json, 0);
+}
+
+static void
+test_gone_proxy_without_a_field_is_neither_clear_nor_fenced(void **state)
+{
+    static const char *const keys[] = {
+        "state",    "reason", "settled",         "inherited",
+        "unfenced", "idle_s", "register_failed", "lun_status",
+    };
+    const struct gone g = {&config, dead + 1, 1, "vm1", false};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
+        char *text = without(SAYS("'settled': true"), keys[i]);
+        struct gone_answer *answer = answer_of(text);
+        const struct gone_word booted = {
+            .peer = &hosts[2], .proxy = answer, .alive = true};
+        json_auto_t *line = line_of(text), *lines = lines_of(&g, &booted, 1);
+
+        assert_false(field_true(line, "clear"));
+        assert_string_equal(field_text(line, "advice"), RELEASE);
+        assert_false(any_is_clear(text, 0));
+        assert_false(is_target(text, "{'clear': false}"));
+        /* It is the dead host, and may not have fenced its old keys. */
+        assert_true(
+            field_is(field_find(lines, "peer", "c"), "advice", RELEASE));
+        gone_answer_destroy(answer);
+        free(text);
+    }
+}
+
+static void
+test_gone_proxy_that_omits_its_sessions_can_still_be_fenced(void **state)
+{
+    char *text =
+        without(SAYS("'settled': true, 'inherited': false"), "sessions");
+
+    (void)state;
+    assert_not_clear(text, "its proxy does not list its sessions", WAIT);
+    assert_false(any_is_clear(text, 0));
+    assert_true(is_target(text, "{'clear': false}"));
+    free(text);
+}
+
 #define REBOOTED(s)                                                            \
-    DIRECT("'state': 'registering', 'inherited': false, 'unfenced': true, "    \
-           "'idle_s': " s ", " QUIET)
+    SAYS("'state': 'registering', 'inherited': false, 'unfenced': true, "      \
+         "'idle_s': " s ", " QUIET)
 
 static void
 test_gone_waits_only_briefly_for_a_rebooted_hosts_own_fence(void **state)
@@ -751,7 +696,8 @@ test_gone_takes_a_rebooted_host_for_a_carrier(void **state)
     (void)state;
     assert_true(target_of(&g, REBOOTED("40"), NULL, CLEAR, &t));
     assert_true(t.carrier && t.dated && t.idle_s > 39 && t.idle_s < 41);
-    assert_true(target_of(&g, DIRECT(PATHLESS QUIET), NULL, CLEAR, &t));
+    assert_true(
+        target_of(&g, SAYS("'lun_status': {'orphans': 1}"), NULL, CLEAR, &t));
     assert_false(t.carrier);
 }
 
@@ -771,9 +717,9 @@ static void
 test_gone_fences_for_a_failed_carried_write_only_after_a_death(void **state)
 {
     const char *doubts =
-        DIRECT(SERVING ", 'doubt': {'epoch': 7, 'age_s': 3}, " QUIET);
+        SAYS(SERVING ", 'doubt': {'epoch': 7, 'age_s': 3}, " QUIET);
     const char *booted =
-        DIRECT("'carriers': {'unfenced': {'c': false}, 'age_s': 2}");
+        SAYS("'carriers': {'unfenced': {'c': false}, 'age_s': 2}");
     struct gone g = {&config, dead, 1, "vm1", false};
     struct gone_target t;
 
@@ -818,9 +764,10 @@ main(void)
 #define T(name) cmocka_unit_test(name)
     const struct CMUnitTest tests[] = {
         T(test_gone_host_without_an_answer),
+        T(test_gone_health_explains_a_wait_but_does_not_end_it),
+        T(test_gone_proxy_without_a_field_is_neither_clear_nor_fenced),
+        T(test_gone_proxy_that_omits_its_sessions_can_still_be_fenced),
         T(test_gone_host_that_was_not_asked),
-        T(test_gone_answer_of_another_cluster_or_host),
-        T(test_gone_no_proxy),
         T(test_gone_fences_a_peer_that_answers_only_if_it_is_stuck),
         T(test_gone_waits_only_briefly_for_a_rebooted_hosts_own_fence),
         T(test_gone_takes_a_rebooted_host_for_a_carrier),
@@ -829,17 +776,9 @@ main(void)
         T(test_gone_warning_is_no_evidence_and_fails_if_strict),
         T(test_gone_takes_a_list_of_luns),
         T(test_gone_any_waits_unless_the_client_was_heard_since),
-        T(test_gone_any_judges_an_older_proxy_by_its_connections),
         T(test_gone_any_ignores_a_host_that_booted_without_paths),
         T(test_gone_any_two_unreachable_hosts_are_not_clear),
-        T(test_gone_plain_http_alone_is_not_believed),
-        T(test_gone_direct_answer_overrules_plain_http),
-        T(test_gone_older_proxy_must_agree_with_plain_http),
-        T(test_gone_proxy_that_is_silent_counts_for_nothing_it_said),
-        T(test_gone_proxy_of_another_host),
         T(test_gone_lun_that_is_missing_at_the_peer),
-        T(test_gone_answer_older_than_the_question_counts_for_nothing),
-        T(test_gone_answer_without_an_age),
         T(test_gone_quiet_proxy_that_serves_or_drains),
         T(test_gone_sessions_of_others_do_not_matter),
         T(test_gone_session_that_is_open_with_nothing_unfinished),

@@ -6,11 +6,14 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include <stdlib.h>
+
 #include "ctl/gone/decide/gone_fence.h"
 
 /* The question is 3 s old.  Members 0 and 1 can fence, and see the key of one
  * silent host.  Aborts are cheap. */
 static struct gone_view v;
+static json_t *answers[2];
 
 static int
 set_up(void **state)
@@ -20,8 +23,8 @@ set_up(void **state)
         .ntargets = 1, .id = "x", .after_s = 3, .quiet_s = 7, .cheap = true};
     v.targets[0] = (struct gone_target){.cause = GONE_SILENT, .seen_s = 3};
     for (size_t i = 0; i < 2; i++)
-        v.answers[i] = json_pack("{s:s, s:b, s:[{s:b}]}", "id", "x", "ready", 1,
-                                 "hosts", "key", 1);
+        answers[i] = json_pack("{s:s, s:b, s:[{s:b, s:b}]}", "id", "x", "ready",
+                               1, "hosts", "key", 1, "fenced", 0);
     return 0;
 }
 
@@ -29,8 +32,10 @@ static int
 tear_down(void **state)
 {
     (void)state;
-    json_decref(v.answers[0]);
-    json_decref(v.answers[1]);
+    json_decref(answers[0]);
+    json_decref(answers[1]);
+    free(v.answers[0]);
+    free(v.answers[1]);
     return 0;
 }
 
@@ -38,19 +43,38 @@ static void
 knows(size_t member, const char *key, json_t *value)
 {
     json_object_set_new(
-        json_array_get(json_object_get(v.answers[member], "hosts"), 0), key,
+        json_array_get(json_object_get(answers[member], "hosts"), 0), key,
         value);
 }
 
 static void
 fence(size_t member, const char *state, double age_s)
 {
-    json_object_set_new(
-        v.answers[member], "fence",
-        json_pack("{s:s, s:f}", "state", state, "age_s", age_s));
+    json_object_set_new(answers[member], "fence",
+                        json_pack("{s:s, s:f, s:i}", "state", state, "age_s",
+                                  age_s, "repeats", 0));
 }
 
-#define assert_step(wanted) assert_int_equal(gone_fence_decide(&v).step, wanted)
+/* A target that a test does not describe has no key. */
+static const struct gone_view *
+parsed(void)
+{
+    for (size_t i = 0; i < 2; i++) {
+        json_auto_t *answer = json_deep_copy(answers[i]);
+        json_t *hosts = json_object_get(answer, "hosts");
+
+        while (hosts && json_array_size(hosts) < v.ntargets)
+            json_array_append_new(
+                hosts, json_pack("{s:b, s:b}", "key", 0, "fenced", 0));
+        free(v.answers[i]);
+        v.answers[i] = gone_report_parse(answer, v.ntargets);
+        assert_true(v.answers[i] || json_object_size(answer) == 0);
+    }
+    return &v;
+}
+
+#define assert_step(wanted)                                                    \
+    assert_int_equal(gone_fence_decide(parsed()).step, wanted)
 
 static void
 test_silent_host_is_fenced_once(void **state)
@@ -90,7 +114,7 @@ test_costly_fence_of_a_stuck_peer_leaves_a_silent_host_out(void **state)
     v.targets[v.ntargets++] =
         (struct gone_target){.cause = GONE_STUCK, .blocks = true, .seen_s = 3};
     assert_step(GONE_SPARED);
-    assert_int_equal(gone_fence_decide(&v).spared, 0);
+    assert_int_equal(gone_fence_decide(parsed()).spared, 0);
 }
 
 static void
@@ -148,7 +172,7 @@ test_host_whose_plugins_run_is_awaited_briefly(void **state)
     up_without_proxy(GONE_REFUSES);
     knows(1, "heard_s", json_real(0.5));
     assert_step(GONE_STARTING);
-    assert_true(gone_fence_decide(&v).plugins_run);
+    assert_true(gone_fence_decide(parsed()).plugins_run);
     v.targets[0].runs_s = GONE_PATIENCE_S;
     assert_step(GONE_NOTHING);
 }
@@ -238,11 +262,11 @@ test_keyless_host_costs_a_reset_only_after_an_unfinished_fence(void **state)
 {
     (void)state;
     knows(0, "key", json_false());
-    assert_false(gone_fence_decide(&v).keyless);
+    assert_false(gone_fence_decide(parsed()).keyless);
     knows(1, "unfinished_s", json_real(50));
-    assert_true(gone_fence_decide(&v).keyless);
+    assert_true(gone_fence_decide(parsed()).keyless);
     fence(0, "done", 40);
-    assert_false(gone_fence_decide(&v).keyless);
+    assert_false(gone_fence_decide(parsed()).keyless);
 }
 
 static void
@@ -256,9 +280,9 @@ test_stuck_peer_needs_a_fence_after_its_last_session(void **state)
     fence(0, "done", 60);
     assert_step(GONE_ORDER);
     knows(0, "key", json_false());
-    assert_true(gone_fence_decide(&v).keyless);
+    assert_true(gone_fence_decide(parsed()).keyless);
     knows(1, "fenced", json_true());
-    assert_false(gone_fence_decide(&v).keyless);
+    assert_false(gone_fence_decide(parsed()).keyless);
 }
 
 static void
@@ -267,9 +291,9 @@ test_failure_stands_unless_the_fencer_has_lost_its_paths(void **state)
     (void)state;
     fence(0, "failed", 10);
     assert_step(GONE_FAILED);
-    json_object_set_new(v.answers[0], "ready", json_false());
+    json_object_set_new(answers[0], "ready", json_false());
     assert_step(GONE_ORDER);
-    assert_int_equal(gone_fence_decide(&v).fencer, 1);
+    assert_int_equal(gone_fence_decide(parsed()).fencer, 1);
 }
 
 static void
@@ -286,9 +310,9 @@ test_fence_on_another_lun_does_not_count(void **state)
 {
     (void)state;
     fence(0, "done", 1);
-    json_object_set_new(v.answers[0], "id", json_string("y"));
+    json_object_set_new(answers[0], "id", json_string("y"));
     assert_step(GONE_ORDER);
-    assert_int_equal(gone_fence_decide(&v).fencer, 1);
+    assert_int_equal(gone_fence_decide(parsed()).fencer, 1);
 }
 
 static void
@@ -308,7 +332,7 @@ test_one_late_heartbeat_spares_no_silent_host(void **state)
 {
     (void)state;
     knows(1, "heard_s", json_real(1));
-    assert_true(gone_fence_has_heard(&v, 0));
+    assert_true(gone_fence_has_heard(parsed(), 0));
     assert_step(GONE_WATCH);
     v.after_s = v.targets[0].seen_s = 11;
     v.targets[0].first_heard_s = 8;
@@ -323,8 +347,8 @@ two_were_fenced(double age_s)
     v.targets[0].blocks = true;
     v.targets[v.ntargets++] = v.targets[0];
     knows(0, "key", json_false());
-    json_array_append_new(json_object_get(v.answers[0], "hosts"),
-                          json_pack("{s:b}", "key", 1));
+    json_array_append_new(json_object_get(answers[0], "hosts"),
+                          json_pack("{s:b, s:b}", "key", 1, "fenced", 0));
     fence(0, "done", age_s);
 }
 
@@ -336,7 +360,7 @@ test_old_fence_does_not_cover_what_a_silent_peer_carries(void **state)
     assert_step(GONE_SPACED);
     fence(0, "done", 70);
     assert_step(GONE_ORDER);
-    json_object_set_new(json_object_get(v.answers[0], "fence"), "repeats",
+    json_object_set_new(json_object_get(answers[0], "fence"), "repeats",
                         json_integer(1));
     assert_step(GONE_SPACED);
 }
@@ -359,21 +383,21 @@ test_missing_answer_decides_nothing_for_a_while(void **state)
 {
     (void)state;
     v.incomplete = true;
-    json_object_clear(v.answers[0]);
+    json_object_clear(answers[0]);
     assert_step(GONE_WATCH);
     v.after_s = v.incomplete_s = GONE_ANSWERS_S;
     assert_step(GONE_ORDER);
     v.incomplete_s = 3;
     fence(1, "done", 1);
     assert_step(GONE_FENCED);
-    json_object_clear(v.answers[1]);
+    json_object_clear(answers[1]);
     assert_step(GONE_WATCH);
 }
 
 static bool
 gives_up(void)
 {
-    struct gone_decision d = gone_fence_decide(&v);
+    struct gone_decision d = gone_fence_decide(parsed());
 
     assert_int_equal(d.step, GONE_FAILED);
     return gone_fence_gives_up(&v, &d, 0);
@@ -384,8 +408,8 @@ all_refuse(double for_s)
 {
     for (size_t i = 0; i < 2; i++)
         json_object_update_new(
-            v.answers[i], json_pack("{s:b, s:s, s:f}", "ready", 0, "unable",
-                                    "it is drained", "unable_s", for_s));
+            answers[i], json_pack("{s:b, s:s, s:f}", "ready", 0, "unable",
+                                  "it is drained", "unable_s", for_s));
 }
 
 static void
@@ -427,7 +451,7 @@ test_refusal_that_may_pass_ends_no_wait(void **state)
     assert_false(gives_up());
     fence(0, "running", 1);
     assert_step(GONE_RUNNING);
-    json_object_del(v.answers[0], "fence");
+    json_object_del(answers[0], "fence");
     v.after_s = GONE_OWN_S;
     assert_true(gives_up());
     v.after_s = 3;
@@ -448,9 +472,45 @@ static void
 test_proxies_that_know_no_fences_give_no_evidence(void **state)
 {
     (void)state;
-    json_object_clear(v.answers[0]);
-    json_object_clear(v.answers[1]);
+    json_object_clear(answers[0]);
+    json_object_clear(answers[1]);
     assert_true(gives_up());
+}
+
+static void
+assert_refused_without(json_t *part, const char *key)
+{
+    json_t *value = json_incref(json_object_get(part, key));
+
+    json_object_del(part, key);
+    assert_null(gone_report_parse(answers[0], 1));
+    json_object_set_new(part, key, json_null());
+    assert_null(gone_report_parse(answers[0], 1));
+    json_object_set_new(part, key, value);
+}
+
+static void
+test_incomplete_report_is_refused(void **state)
+{
+    json_t *host = json_array_get(json_object_get(answers[0], "hosts"), 0);
+    json_auto_t *stranger = json_pack("{s:s}", "unable", "not a member");
+    struct gone_report *r;
+
+    (void)state;
+    fence(0, "done", 1);
+    assert_refused_without(answers[0], "id");
+    assert_refused_without(answers[0], "ready");
+    assert_refused_without(answers[0], "hosts");
+    assert_refused_without(host, "key");
+    assert_refused_without(host, "fenced");
+    assert_refused_without(json_object_get(answers[0], "fence"), "state");
+    assert_refused_without(json_object_get(answers[0], "fence"), "age_s");
+    assert_null(gone_report_parse(answers[0], 2));
+    assert_null(gone_report_parse(NULL, 1));
+    assert_step(GONE_FENCED);
+    r = gone_report_parse(stranger, 1);
+    assert_true(r && !r->knows_targets && *r->unable);
+    free(r);
 }
 
 static void
@@ -486,6 +546,7 @@ main(void)
         T(test_booting_host_is_awaited_for_a_limited_time),
         T(test_host_that_stopped_long_ago_is_not_awaited),
         T(test_host_whose_plugins_run_is_awaited_briefly),
+        T(test_incomplete_report_is_refused),
         T(test_unverified_host_is_awaited_but_never_fenced),
         T(test_brief_silence_costs_no_fence),
         T(test_host_that_is_heard_is_asked_twice),

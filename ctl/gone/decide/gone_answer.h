@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Parses the proxies' answers for detourctl gone.
+ *
+ * Only this file knows their JSON.  A field that a proxy always sends is
+ * required, so that no decision rests on a default.  Pure functions. */
+#ifndef DETOUR_CTL_GONE_ANSWER_H
+#define DETOUR_CTL_GONE_ANSWER_H
+
+#include <jansson.h>
+#include <stddef.h>
+
+#include "common/config/config.h"
+#include "lun/lun.h"
+
+/* ---- which writes a proxy holds: proxy/status.h -------------------------- */
+
+struct gone_session {
+    const char *host;
+    double connections, writes;
+    double silent_s; /* since the client's last packet */
+};
+
+/* One LUN of a proxy. */
+struct gone_share {
+    const char *lun;
+    /* Why the other fields must not be used; "" if they may. */
+    char defect[100];
+    const char *state, *reason;
+    bool settled, inherited, unfenced, register_failed;
+    double idle_s;
+    bool opened;    /* it has opened the LUN */
+    double orphans; /* 0 unless opened */
+    /* A proxy leaves its sessions out if they do not fit into the answer. */
+    bool lists_sessions;
+    struct gone_session *sessions;
+    size_t nsessions;
+    /* A carried write that may still be in the array. */
+    bool has_doubt;
+    double doubt_epoch, doubt_age_s;
+    /* Peers that carried its host's writes before a boot: gone_share_carrier. */
+    const json_t *carriers;
+    double carriers_age_s;
+    /* Only in /status; otherwise empty. */
+    const char *id;
+    struct lun_array array;
+};
+
+struct gone_answer {
+    json_t *json;    /* owns the texts */
+    double uptime_s; /* only in /status; otherwise 0 */
+    size_t nshares;
+    struct gone_share shares[];
+};
+
+/* gone_answer_parse - a proxy's /status, or an answer of ctl_proxies.h.
+ *
+ * errors:  nullptr if json has no list of named LUNs, or without memory.  An
+ *          incomplete LUN has a defect.
+ * owns:    free the result with gone_answer_destroy, which accepts nullptr
+ */
+[[nodiscard]] struct gone_answer *gone_answer_parse(json_t *json);
+void gone_answer_destroy(struct gone_answer *a);
+
+/* gone_answer_relayed - the same for the proxy's answer in the /status of a
+ * detour-health.  nullptr also unless that is host h of c, and its proxy responds.
+ * The answer may be of any age. */
+[[nodiscard]] struct gone_answer *
+gone_answer_relayed(const json_t *status, const struct config *c,
+                    const struct config_host *h);
+
+/* gone_answer_share - nullptr if a is, or if the proxy does not know the LUN. */
+const struct gone_share *gone_answer_share(const struct gone_answer *a,
+                                           const char *lun);
+
+enum gone_carrier {
+    GONE_CARRIED_NOTHING,
+    GONE_CARRIED_FENCED,   /* a plugin has ended those writes */
+    GONE_CARRIED_UNFENCED, /* none has yet */
+};
+
+/* gone_share_carrier - has peer carried writes of the share's host before that
+ * host's boot?  s may be nullptr. */
+enum gone_carrier gone_share_carrier(const struct gone_share *s,
+                                     const char *peer);
+
+/* ---- what it knows about hosts to fence: proxy/share/share_fence.h ------- */
+
+enum gone_fence_state {
+    GONE_FENCE_NONE,
+    GONE_FENCE_RUNNING,
+    GONE_FENCE_DONE,
+    GONE_FENCE_FAILED,
+};
+
+/* An age is INFINITY if the event has not happened. */
+struct gone_report {
+    char id[128];     /* the LUN's identity; "": not known */
+    char unable[200]; /* why it will not fence; "": it will */
+    double unable_s;
+    bool ready;
+    bool knows_targets; /* otherwise it is unable, and reports nothing else */
+    struct gone_report_host {
+        bool key, fenced, off;
+        double aborted; /* an epoch; 0: none */
+        double heard_s, unfinished_s;
+    } hosts[LUN_MEMBERS_MAX];
+    enum gone_fence_state fence; /* the last one of these hosts */
+    double fence_age_s, repeats;
+    char fence_error[200];
+};
+
+/* gone_report_parse - the answer to a query that named ntargets hosts.
+ *
+ * errors:  nullptr if json is nullptr or incomplete, or without memory
+ * owns:    the caller frees the result
+ */
+[[nodiscard]] struct gone_report *gone_report_parse(json_t *json,
+                                                    size_t ntargets);
+
+#endif
