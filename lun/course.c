@@ -159,8 +159,7 @@ enter(struct course *c, struct course_step *s, const struct course_route *route)
 }
 
 /* An EIO on a route that works is believed the second time.  The first may be
- * that of paths that have returned since.  A zero is repeated as data, because an
- * older peer reports EIO if its kernel uses a command that the array refuses. */
+ * that of paths that have returned since. */
 static void
 repeat_once(struct course *c, struct course_step *s)
 {
@@ -169,7 +168,6 @@ repeat_once(struct course *c, struct course_step *s)
     else
         back_off(c, s);
     c->repeated = true;
-    c->writes_zeroes |= c->op == LUN_ZERO && !c->route.local;
 }
 
 /* ---- on our own paths -------------------------------------------------- */
@@ -278,21 +276,13 @@ judge_peer(struct course *c, struct course_step *s, int e, bool sent)
         s->doubts = s->judges = true;
         s->flush_error = e;
     }
-    if (e == -EIO && lun_op_writes(c->op) && !c->route.final_errors &&
-        !c->route.waits) {
-        /* An older proxy also answers a write that its kernel has given up. */
-        leave(c, s, true);
-        report(s, COURSE_PEER_LOST, e);
-        s->came_back = true;
-        if (c->lost || c->breaks++ > 0)
-            course_answer(c, e);
-    } else if (c->route.drill && course_flush_lost(e) && !c->lost &&
-               c->op != LUN_TRIM) {
+    if (c->route.drill && course_flush_lost(e) && !c->lost &&
+        c->op != LUN_TRIM) {
         leave(c, s, false);
         report(s, COURSE_PEER_ERROR, e);
     } else if (e == -EIO && !c->lost) {
         repeat_once(c, s);
-    } else if (e == -ENOMEM && sent && c->route.waits) {
+    } else if (e == -ENOMEM && sent) {
         back_off(c, s);
     } else if (course_flush_lost(e) || e == 0) {
         course_answer(c, e);

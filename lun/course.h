@@ -30,7 +30,6 @@ struct course_route {
     struct lun_pieces bulk;  /* of a trim or zero; most 0: as max_io */
     bool can_trim, can_zero; /* of a peer */
     bool final_errors;       /* of a peer: as in export_info */
-    bool waits;              /* likewise */
     bool drill;              /* a peer, while the local paths would work */
     bool failing;            /* it fails every probe, and none is better */
     uint64_t serial;         /* of its opening; 0: not known */
@@ -102,7 +101,6 @@ struct course_step {
     int flush_error;    /* the LUN's, or 0 */
     bool notes;         /* gate_note_answer */
     bool leaves, dirty; /* gate_leave */
-    bool came_back;     /* dirty, although the peer has answered it */
     bool backs_off;     /* it leaves only to wait for a final answer */
     enum course_report report;
     int error; /* that led to the report */

@@ -113,12 +113,11 @@ refuse(char *err, size_t errlen, const char *fmt, ...)
 }
 
 static const char *
-parse_generation(struct span value, struct export_name *e)
+parse_positive(struct span value, uint64_t *n)
 {
-    const char *wrong =
-        digits_parse(value.at, value.len, UINT64_MAX, &e->generation);
+    const char *wrong = digits_parse(value.at, value.len, UINT64_MAX, n);
 
-    if (!wrong && e->generation == 0)
+    if (!wrong && *n == 0)
         wrong = "is zero";
     return wrong;
 }
@@ -221,7 +220,10 @@ parse_part(struct span part, struct export_name *e, char *err, size_t errlen)
         wrong = decode(value, e->client, sizeof(e->client));
     } else if (span_is(key, "generation")) {
         twice = e->generation;
-        wrong = parse_generation(value, e);
+        wrong = parse_positive(value, &e->generation);
+    } else if (span_is(key, "release")) {
+        twice = e->release;
+        wrong = parse_positive(value, &e->release);
     } else if (span_is(key, "id")) {
         twice = e->id[0];
         wrong = decode(value, e->id, sizeof(e->id));
@@ -286,6 +288,18 @@ export_name_parse(const char *name, size_t len, struct export_name *e,
     while (r == 0 && rest.at)
         r = parse_part(cut(&rest, '&'), e, err, errlen);
     return r;
+}
+
+bool
+export_name_is_outdated(const struct export_name *e)
+{
+    bool is_heartbeat = e->pad > 0;
+
+    if (!e->client[0])
+        return false;
+    if (is_heartbeat && e->need == EXPORT_NEED_UNSTATED)
+        return true;
+    return e->generation && !e->waits;
 }
 
 /* ---- writing ----------------------------------------------------------- */
@@ -387,6 +401,8 @@ export_name_format(const struct export_name *e, char *buf)
     if (e->waits)
         put(&w, "&waits=1");
     put_part(&w, "&cache=", view_cache_name(e->cache));
+    if (e->release)
+        put(&w, "&release=%" PRIu64, e->release);
     put_pad(&w, "&", e->pad, (int)e->need);
     if (*first_part == '&')
         *first_part = '?';
@@ -459,8 +475,8 @@ parse_fact(struct span word, struct export_info *i)
     for (size_t e = 0; e < EVIDENCE_KINDS; e++)
         if (span_is(key, evidence_words[e]))
             return digits_parse(value.at, value.len, UINT64_MAX, &i->age_ms[e]);
-    if (span_is(key, "evidence"))
-        i->gives_evidence = span_is(value, "1");
+    if (span_is(key, "release"))
+        return digits_parse(value.at, value.len, UINT64_MAX, &i->release);
     if (span_is(key, "tests"))
         i->tests = span_is(value, "1");
     if (span_is(key, "cluster"))
@@ -473,10 +489,6 @@ parse_fact(struct span word, struct export_info *i)
                             &i->numbers.client);
     if (span_is(key, "final"))
         i->final_errors = span_is(value, "1");
-    if (span_is(key, "conflicts"))
-        i->conflicts = span_is(value, "1");
-    if (span_is(key, "waits"))
-        i->waits = span_is(value, "1");
     if (span_is(key, "fenced"))
         i->fenced = span_is(value, "1");
     if (span_is(key, "key")) {
@@ -532,12 +544,7 @@ export_info_format(const struct export_info *i, char *buf, size_t len)
         put(&w, " lag=%" PRIu64, i->lag_ms);
     if (i->final_errors)
         put(&w, " final=1");
-    if (i->conflicts)
-        put(&w, " conflicts=1");
-    if (i->waits)
-        put(&w, " waits=1");
-    if (i->gives_evidence)
-        put(&w, " evidence=1");
+    put(&w, " conflicts=1 waits=1 evidence=1");
     for (size_t e = 0; e < EVIDENCE_KINDS; e++)
         if (i->age_ms[e])
             put(&w, " %s=%" PRIu64, evidence_words[e], i->age_ms[e]);
@@ -560,8 +567,17 @@ export_info_format(const struct export_info *i, char *buf, size_t len)
     put_part(&w, " flush=", view_flush_name(i->view.flush));
     if (i->view.oversized)
         put(&w, " oversized=1");
+    if (i->release)
+        put(&w, " release=%" PRIu64, i->release);
     put_pad(&w, " ", i->pad, 0);
     return w.full ? -ENAMETOOLONG : 0;
+}
+
+/* 0.6.0 announces no release, but says how it flushes once it has seen a disk. */
+bool
+export_info_is_outdated(const struct export_info *i)
+{
+    return !i->release && i->view.flush == VIEW_FLUSH_UNKNOWN;
 }
 
 /* ---- refusals ---------------------------------------------------------- */
@@ -571,6 +587,7 @@ static const char *const causes[] = {
     [EXPORT_RECOVERING] = "recovering", [EXPORT_NO_PATHS] = "no_paths",
     [EXPORT_FENCING] = "fencing",       [EXPORT_STALE] = "stale",
     [EXPORT_UNFENCED] = "unfenced",     [EXPORT_DRAINING] = "draining",
+    [EXPORT_OUTDATED] = "outdated",
 };
 
 const char *

@@ -22,6 +22,13 @@
  * and no data. */
 #define EXPORT_PAD 3000
 
+/* The release that peers announce to each other: 7 stands for 0.7.0.  0.6.0
+ * announces none. */
+constexpr uint64_t EXPORT_RELEASE = 7;
+
+/* The end of every message about a peer that is too old. */
+#define EXPORT_OUTDATED_TEXT "runs a release before 0.6.0: upgrade it"
+
 /* A key that is named in a description was there so shortly before.  It is
  * looked for each second (lun/paths/monitor.c), in half a second.  While the keys
  * do not change, it may be twice as long: proxy/share/share_impl.h. */
@@ -45,13 +52,13 @@ enum export_ask {
 /* detourctl drill locks this file, given rundir and the LUN, while it runs. */
 #define EXPORT_DRILL_LOCK "%s/%s@.drill"
 
-/* What a heartbeat needs.  It is the last digit of the filler, because an older
+/* What a heartbeat needs.  It is the last digit of the filler, because a
  * proxy refuses a parameter that it does not know. */
 enum export_need {
-    EXPORT_NEED_PROBES,   /* an older plugin: a probe in every interval */
+    EXPORT_NEED_UNSTATED, /* the query is no heartbeat */
     EXPORT_NEED_NOTHING,  /* it has no fault */
     EXPORT_NEED_EVIDENCE, /* probe now, and report export_info.age_ms */
-    /* The same, and test the paths.  An older proxy sees only the last digit. */
+    /* The same, and test the paths. */
     EXPORT_NEED_TEST = 10 + EXPORT_NEED_EVIDENCE,
 };
 
@@ -80,16 +87,15 @@ struct export_name {
     uint64_t noff;
     bool keyless;
     /* "conflicts=1": report a reservation conflict as NBD_EOVERFLOW, which has
-     * no other use between plugin and proxy, instead of NBD_ESHUTDOWN.  Only
-     * for a proxy whose description offers it. */
+     * no other use between plugin and proxy, instead of NBD_ESHUTDOWN. */
     bool conflicts;
-    /* "waits=1", likewise: NBD_ENOMEM means that the LUN has given no final
-     * answer, and the client sends the request again later.  A proxy that
-     * offers this answers no write that may still land. */
+    /* "waits=1": NBD_ENOMEM means that the LUN has given no final answer, and
+     * the client sends the request again later.  A plugin sets both. */
     bool waits;
-    /* "cache=WORD": lun_cache of the client's host.  Only for a proxy whose
-     * description has "flush=". */
-    enum view_cache cache;
+    enum view_cache cache; /* "cache=WORD": lun_cache of the client's host */
+    /* "release=N": the plugin's EXPORT_RELEASE.  Only for a proxy that has
+     * announced its own, because 0.6.0 refuses it. */
+    uint64_t release;
 };
 
 /* export_name_parse - take apart a name of len bytes (not NUL-terminated).
@@ -107,6 +113,10 @@ int export_name_parse(const char *name, size_t len, struct export_name *e,
  */
 int export_name_format(const struct export_name *e, char *buf);
 
+/* export_name_is_outdated - is it the heartbeat or session of a plugin that is too
+ * old to be served?  Not every such plugin can be recognized. */
+bool export_name_is_outdated(const struct export_name *e);
+
 /* The numbers in reservation keys, as one host's configuration has them. */
 struct export_numbers {
     uint64_t cluster;
@@ -115,13 +125,14 @@ struct export_numbers {
 };
 
 /* "detour 1 id=<wwid> state=<word> load=<n> sessions=<n>", perhaps " slow=1",
- * " lag=<ms>", " final=1", " conflicts=1" and " waits=1", " evidence=1" and perhaps
+ * " lag=<ms>", and " final=1", then " conflicts=1 waits=1 evidence=1", which
+ * plugins of 0.6.0 need, and perhaps
  * " probed=<ms>", " whole=<ms>", " impaired=<ms>" and " outage=<ms>", or others of
  * evidence.h, perhaps " tests=1",
  * with reservations " key=<hex> held=<ms> yours=<hex>" and perhaps
  * " witness=1", " unreserved=1" and " fenced=1",
  * then " cluster=<n> me=<n> you=<n>", " access=<word> cache=<word> flush=<word>",
- * perhaps " oversized=1", and
+ * perhaps " oversized=1", " release=<n>", and
  * " pad=<filler>": as much filler as the name that asked had, at the end, so that
  * whoever has no room for it cuts nothing else off */
 struct export_info {
@@ -132,12 +143,9 @@ struct export_info {
     bool slow;         /* its paths are slower than usual */
     uint64_t lag_ms;   /* how long its commands take now; 0: hardly any time */
     bool final_errors; /* a write that it fails is not in flight any more */
-    bool conflicts;    /* it knows export_name.conflicts */
-    bool waits;        /* and export_name.waits */
-    bool gives_evidence;             /* and export_name.need */
-    bool tests;                      /* and EXPORT_NEED_TEST */
+    bool tests;        /* it knows EXPORT_NEED_TEST */
     uint64_t age_ms[EVIDENCE_KINDS]; /* how long ago; 0: never, or not asked */
-    bool tells_keys;   /* the next three are told; older peers do not */
+    bool tells_keys; /* the next three are told; not with fence = drain */
     /* Registered on its LUN, which it saw no longer than EXPORT_KEY_MS ago: one
      * of its own, there for at least held_ms, and one of the host that asks.
      * 0: none. */
@@ -148,6 +156,7 @@ struct export_info {
     bool fenced;    /* its host has fenced the one that asks: lun_has_fenced */
     struct export_numbers numbers;
     struct lun_view view;
+    uint64_t release; /* its EXPORT_RELEASE; 0: not announced */
     unsigned pad; /* characters of filler; not parsed */
 };
 
@@ -155,6 +164,11 @@ struct export_info {
  * are passed over.  export_info_format - errors: -ENAMETOOLONG. */
 int export_info_parse(const char *text, struct export_info *i);
 int export_info_format(const struct export_info *i, char *buf, size_t len);
+
+/* export_info_is_outdated - does it come from a proxy that is too old to be used?
+ * Only for the description of one that would serve.  Not every such proxy can be
+ * recognized. */
+bool export_info_is_outdated(const struct export_info *i);
 
 /* Why a proxy refuses.  Its message begins with "[CAUSE] ", with
  * "[CAUSE=early] " or with "[stale=NEWEST] "; the rest is for people. */
@@ -166,6 +180,7 @@ enum export_cause {
     EXPORT_FENCING,    /* its fence has timed out, and may still complete */
     EXPORT_UNFENCED, /* its fence has failed, and no LUN RESET can replace it */
     EXPORT_DRAINING, /* an administrator has drained it */
+    EXPORT_OUTDATED, /* one of the two runs a release that is too old */
     EXPORT_STALE,    /* it has seen a higher generation of this client */
 };
 

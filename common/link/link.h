@@ -74,7 +74,7 @@ struct link_status {
     bool would_serve;      /* the last INFO was answered without an error, and
                               no GO has been refused since */
     char refusal[256];     /* why not: see export_refusal_parse */
-    char description[640]; /* of the export, as the peer gave it; cut off */
+    char description[1024]; /* of the export; only its filler is cut off */
     uint64_t info_ms;      /* when the last INFO was answered; 0: none was on
                               this connection */
     uint64_t info_sent_ms; /* when an INFO left that is not answered; 0: none */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Reads the answers of proxy/share/share_fence.h.  Older proxies lack these fields. */
+/* Reads the answers of proxy/share/share_fence.h. */
 #include "common/link/rival.h"
 
 #include <stdio.h>

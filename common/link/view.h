@@ -14,7 +14,7 @@ enum view_cache {
 
 /* How a flush gets to the array. */
 enum view_flush {
-    VIEW_FLUSH_UNKNOWN, /* no disk has been seen, or an older release */
+    VIEW_FLUSH_UNKNOWN, /* no disk has been seen */
     VIEW_FLUSH_NATIVE,  /* like any other request */
     VIEW_FLUSH_DIRECT,  /* Linux discards it, but detour can send the command */
     VIEW_FLUSH_NEVER,   /* Linux discards it, and detour cannot send it */

@@ -19,6 +19,9 @@
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
 
+#define OLDEST_PEER    "0.6.0"
+#define UPGRADE_ADVICE "Upgrade that host, and restart its services."
+
 #define CONNECT_MS 5000
 /* Seconds; the second is how far a new certificate is dated back. */
 #define CLOCK_WARN_S    5
@@ -152,6 +155,11 @@ judge_link(struct check *k, struct question *one, const struct check_lun *l)
                   "Correct the peer's address and port.",
                   "The server at the address of peer %s is not a detour-proxy.",
                   host);
+    else if (export_info_is_outdated(&info))
+        check_add(k, CHECK_UNSAVED, name, UPGRADE_ADVICE,
+                  "The proxy of peer %s runs a release before " OLDEST_PEER
+                  ", and is not used.",
+                  host);
     else if (l->id[0] && strcmp(info.id, l->id) != 0)
         check_add(k, CHECK_UNSAVED, name,
                   "Correct the device key on one of the two hosts.",
@@ -233,7 +241,13 @@ judge_clock(struct check *k, const char *host, const json_t *status)
                   "cluster.");
         return;
     }
-    if (!field_is(status, "version", DETOUR_VERSION))
+    /* Not every such release shows on the proxy's port. */
+    if (strverscmp(field_text(status, "version"), OLDEST_PEER) < 0)
+        check_add(k, CHECK_UNSAVED, host, UPGRADE_ADVICE,
+                  "The peer runs version %s. This release works only "
+                  "with " OLDEST_PEER " and later.",
+                  field_text(status, "version"));
+    else if (!field_is(status, "version", DETOUR_VERSION))
         check_named(k, "mixed-versions", CHECK_WARNING, host,
                     "Upgrade all hosts to one version.",
                     "The peer runs version %s, and this host %s.",

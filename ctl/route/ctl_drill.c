@@ -150,8 +150,6 @@ host_is_healthy(const struct drill *d)
     EACH_PLUGIN(p, d) {
         const json_t *peers = now(p, "peers");
 
-        if (!now(p, "drill"))
-            return text_format("a plugin runs an older version: restart it");
         if (field_count(peers, "state", "ready") <
             MIN(json_array_size(peers), d->lun->standby_peers))
             return text_format("a peer is not ready: see detourctl peers");

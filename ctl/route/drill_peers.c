@@ -34,11 +34,10 @@ static char *
 objection(const struct query *q)
 {
     json_auto_t *answer = query_json(q, 0);
-    bool older = json_is_null(json_array_get(q->texts, 0));
 
     if (field_true(answer, "drill"))
         return text_format("a drill is running on %s", q->host->name);
-    if (older || field_has(answer, "drill"))
+    if (field_has(answer, "drill"))
         return NULL;
     return text_format("cannot tell whether a drill is running on %s: %s",
                        q->host->name,

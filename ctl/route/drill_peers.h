@@ -5,8 +5,7 @@
 
 #include "common/config/config.h"
 
-/* drill_peers_take_turn - become the cluster's only drill of l.  A drill on a
- * host with an older release goes unnoticed.
+/* drill_peers_take_turn - become the cluster's only drill of l.
  *
  * returns: NULL, or a new text that says why not
  * owns:    the caller closes *lock, unless it is negative, to end the turn

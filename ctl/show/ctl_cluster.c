@@ -160,14 +160,11 @@ print_causes(FILE *f, const json_t *cluster)
     }
 }
 
-/* A release up to 0.2.0 reports no causes, and no host reports one for a LUN
- * that it does not know. */
+/* No host reports a cause for a LUN that it does not know. */
 static bool
 is_explained(const json_t *host, const json_t *cell)
 {
-    return !field_true(host, "answers") ||
-           (field_has(json_object_get(host, "answer"), "causes") &&
-            !field_is(cell, "state", "unknown"));
+    return !field_true(host, "answers") || !field_is(cell, "state", "unknown");
 }
 
 static void

@@ -62,12 +62,8 @@ groups:
             until one of them recovers. Run `detourctl status` on the host.
           runbook_url: file:///usr/share/doc/detour-tools/docs/monitoring.md#detourqueueing
 
-      # This and the next one: hosts before 0.6.0 have only the other two metrics.
       - alert: DetourRequestsWait
-        expr: >-
-          (detour_stall_seconds or
-          detour_inflight_oldest_seconds > detour_queue_oldest_wait_seconds or
-          detour_queue_oldest_wait_seconds) >= 5
+        expr: detour_stall_seconds >= 5
         labels: {severity: warning}
         annotations:
           cause: Requests wait
@@ -82,9 +78,7 @@ groups:
       # has ended between two scrapes.
       - alert: DetourRequestUnanswered
         expr: >-
-          (detour_stall_seconds or
-          detour_queue_oldest_wait_seconds > detour_inflight_oldest_seconds or
-          detour_inflight_oldest_seconds) >= 30 or
+          detour_stall_seconds >= 30 or
           increase(detour_long_stalls_total[1m]) > 0
         labels: {severity: critical}
         annotations:

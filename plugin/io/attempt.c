@@ -94,7 +94,6 @@ describe(const struct attempt *a)
                                  .can_trim = most->can_trim,
                                  .can_zero = most->can_zero,
                                  .final_errors = most->final_errors,
-                                 .waits = most->waits,
                                  .drill = router_in_drill(a->router),
                                  .serial = a->rq.route.serial};
 }
@@ -239,7 +238,6 @@ attempt_step(struct attempt *a, const struct course_event *ev)
     flushes_return(flushes_of(a), &a->flush);
     if (s.notes)
         gate_note_answer(router_gate(a->router), &a->rq);
-    a->rq.failed_at_peer = s.came_back;
     if (s.leaves) /* else gate_finish does */
         gate_leave(router_gate(a->router), &a->rq, s.dirty);
     if (s.report)

@@ -137,18 +137,13 @@ name_keys_locked(struct share *s, const struct config_host *peer,
 /* A lag that matters to nobody is left out, so that the description of a
  * healthy LUN stays the same and wakes no peer. */
 static uint64_t
-lag_ms(const struct share *s, const struct monitor_status *seen,
-       enum export_need need, uint64_t now_ms)
+lag_ms(const struct monitor_status *seen, uint64_t now_ms)
 {
     uint64_t ms = verdict_lag_ms(&seen->verdict, now_ms);
-    uint64_t due_ms = seen->probe_ms + s->config->timers.probe_interval;
 
     /* Probes miss a lost request, and Linux sends them around a silent path. */
     if (verdict_wait_ms(&seen->verdict, now_ms) >= LOSS_MS)
         ms = MAX(ms, verdict_wait_ms(&seen->verdict, now_ms));
-    /* An older plugin takes the lag for the result of a recent probe. */
-    if (need == EXPORT_NEED_PROBES && seen->probe_ms && due_ms + ms < now_ms)
-        ms = now_ms - due_ms;
     return ms < EXPORT_LAG_LEAST_MS ? 0 : MIN(ms, UINT32_MAX);
 }
 
@@ -163,11 +158,8 @@ share_evidence(struct share *s, const struct export_name *name,
         return;
     monitor_get(s->monitor, &seen);
     now_ms = clock_ms();
-    info->gives_evidence = true;
     info->tests = seen.lun.testable;
-    info->lag_ms = lag_ms(s, &seen, name->need, now_ms);
-    if (name->need == EXPORT_NEED_PROBES && name->client[0])
-        monitor_stay_alert(s->monitor);
+    info->lag_ms = lag_ms(&seen, now_ms);
     if (name->need == EXPORT_NEED_TEST)
         monitor_test_paths(s->monitor);
     else if (name->need != EXPORT_NEED_EVIDENCE)
@@ -186,7 +178,7 @@ share_info(struct share *s, const struct config_host *peer, const char *id,
     int rc;
 
     info->final_errors = configured_final_errors(s->config);
-    info->conflicts = info->waits = true;
+    info->release = EXPORT_RELEASE;
     info->numbers = (struct export_numbers){
         s->hosts->cluster_number, s->hosts->self->number, peer->number};
     SCOPED_LOCK(&s->lock);

@@ -128,7 +128,7 @@ may_look(const struct transmit *t, const struct course *c)
            (!t->ended || (c->of_flush && t->end != TRANSMIT_DEVICE));
 }
 
-/* Older clients cannot wait themselves.  One that is sent away asks again. */
+/* Plain NBD clients cannot wait themselves.  One that is sent away asks again. */
 static void
 back_off(struct transmit *t, struct job *j, bool looked)
 {

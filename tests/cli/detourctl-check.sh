@@ -401,7 +401,9 @@ finds "no detour-health" 'detour-health: No response at'
 health a
 
 lab_kill health-b TERM
-lab_start clock b python3 -c '
+# clock VERSION - stands in for b's detour-health.
+clock() {
+    lab_start clock b python3 -c '
 import http.server, sys
 class Clock(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
@@ -412,8 +414,16 @@ class Clock(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 http.server.HTTPServer((sys.argv[1], int(sys.argv[2])), Clock).serve_forever()
-' "$(address b net1)" "$HEALTH_PORT" "$("$BUILD/detourctl" --version | cut -d' ' -f2)"
-eventually curl -s -o "$LAB_DIR/out" "http://$(address b net1):$HEALTH_PORT/"
+' "$(address b net1)" "$HEALTH_PORT" "$1"
+    eventually curl -s -o "$LAB_DIR/out" "http://$(address b net1):$HEALTH_PORT/"
+}
+for row in 0.5.0:problem 0.5.0+g1234abc:problem 0.6.0:warning 0.10.0:warning; do
+    clock "${row%:*}"
+    look
+    is "a peer with ${row%:*}" "$(sed -n "s/: b: The peer runs version.*//p" <<<"$said")" "${row#*:}"
+    lab_kill clock KILL
+done
+clock "$("$BUILD/detourctl" --version | cut -d' ' -f2)"
 finds "a peer's clock" 'b: The peer.s clock and ours differ by -[0-9]{8}'
 lab_kill clock KILL
 stop_proxy b

@@ -275,7 +275,7 @@ def requests():
 def generations():
     """A client's generations: each answer, and who is still alive."""
     def ask(g, client="vm"):
-        h = opened(f"disk?client={client}&generation={g}", True)
+        h = opened(f"disk?client={client}&generation={g}&waits=1", True)
         try:
             h.opt_go()
             return h, "yes"

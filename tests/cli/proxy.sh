@@ -207,19 +207,24 @@ check "the same LUN for a member" grep -q granted <(peer b go private)
 peer_is "the old way to be refused" closed c export-name private
 go_refused "a name with rubbish" "invalid: " "disk?frobnicate=1"
 go_refused "a client without generation" "invalid: \[refused=early\] client needs a generation" "disk?client=vm"
+go_refused "the session of a plugin that is too old" \
+    "policy: \[outdated\] your host runs a release before 0.6.0" "disk?client=vm&generation=1"
+check "and its heartbeat" grep -q 'policy: .outdated. your host runs' \
+    <(peer b go "disk?client=vm&pad=000" 6)
+check "but not the heartbeat of 0.6.0" grep -q granted <(peer b go "disk?client=vm&pad=001" 6)
 go_refused "a generation without client" "invalid: \[refused=early\] generation and fence need a client" "disk?generation=1"
 go_refused "a fence without client" "invalid: \[refused=early\] generation and fence need a client" "disk?fence=c"
 go_refused "a fence of this very host" "the proxy's own host" \
-    "disk?client=f&generation=1&fence=a"
+    "disk?client=f&generation=1&waits=1&fence=a"
 go_refused "a fence of nobody" "no such host" \
-    "disk?client=f&generation=1&fence=z"
+    "disk?client=f&generation=1&waits=1&fence=z"
 go_refused "a fence without reservations" "unknown: .*cannot fence c" \
-    "disk?client=f&generation=2&fence=c"
+    "disk?client=f&generation=2&waits=1&fence=c"
 go_refused "another LUN of that name" "another LUN" \
-    "disk?client=f&generation=3&id=naa.123"
+    "disk?client=f&generation=3&waits=1&id=naa.123"
 id=$(field proxy-a '.luns[] | select(.lun == "disk") | .lun_status.id')
 check "the right LUN of that name" \
-    grep -q granted <(peer b go "disk?client=f&generation=4&id=$id")
+    grep -q granted <(peer b go "disk?client=f&generation=4&waits=1&id=$id")
 go_refused "a LUN that is not there" "unknown: \[no_paths=early\] .*not serving" missing
 # During each new try, the refusal says "registering" instead.
 cannot_register() {
@@ -241,7 +246,7 @@ h.pwrite(bytes(512), 0)"
 peer_is "generations" "yes yes alive alive no yes alive yes dead dead alive alive" \
     b generations
 check "another host's client of that name" \
-    grep -q granted <(peer c go "disk?client=vm&generation=1")
+    grep -q granted <(peer c go "disk?client=vm&generation=1&waits=1")
 
 # hold FILE HOST NAME - a peer with an open session, in the background.
 hold() {
@@ -255,7 +260,7 @@ check "the LUN that could not be opened is tried again" \
 
 # ---- drain ------------------------------------------------------------------------
 
-hold "$LAB_DIR/held" b "disk?client=d&generation=1"
+hold "$LAB_DIR/held" b "disk?client=d&generation=1&waits=1"
 is "the status shows it" "$(field proxy-a '.luns[] | select(.lun == "disk")
     | .sessions[] | [.host, .client, .generation, (.connections | length)]
     | join(" ")')" "b d 1 1"
@@ -268,7 +273,7 @@ descriptors() {
     done | sort -n | head -n 1
 }
 before=$(descriptors)
-hold "$LAB_DIR/latin" b "disk?client=%FFd%C3%A9&generation=1"
+hold "$LAB_DIR/latin" b "disk?client=%FFd%C3%A9&generation=1&waits=1"
 is "and one whose name is not UTF-8" "$(field proxy-a '.luns[]
     | select(.lun == "disk") | [.sessions[].client] | sort | join(" ")')" "?d?? d"
 is "and what that one did" "$(field proxy-a '.luns[]

@@ -56,7 +56,7 @@ def describe(export: str) -> bytes:
         return reply(OPT_INFO, REP_UNKNOWN, b"no such LUN")
     size = 512 if export == args.shrink else 2**20
     wwid = b"naa.2" if export == args.other_lun else b"naa.1"
-    text = b"detour 1 id=%s state=serving load=0 sessions=0" % wwid
+    text = b"detour 1 id=%s state=serving load=0 sessions=0 flush=native" % wwid
     return (
         reply(OPT_INFO, REP_INFO, struct.pack(">HQH", INFO_EXPORT, size, 1))
         + reply(OPT_INFO, REP_INFO, struct.pack(">H", INFO_DESCRIPTION) + text)

@@ -16,7 +16,6 @@
 #include "lun/paths/report.h"
 #include "common/rules.h"
 #include "common/scoped.h"
-#include "lun/keys/key.h"
 #include "plugin/route/peers/peers_impl.h"
 
 /* While too few peers are ready, so much later one more of them is asked: not
@@ -195,26 +194,13 @@ peers_find(const struct peers *p, const char *host)
 
 /* ---- what a peer says -------------------------------------------------- */
 
-/* An older proxy reports no numbers, but they are part of its keys. */
-static struct export_numbers
-numbers_of(const struct peer *peer, const struct export_info *info)
-{
-    struct key own, ours = {0};
-
-    if (info->numbers.proxy ||
-        !key_unpack(info->key ? info->key : peer->proof.key, &own))
-        return info->numbers;
-    key_unpack(info->yours, &ours);
-    return (struct export_numbers){own.cluster, own.host, ours.host};
-}
-
 /* A fence names a host by the number that we have for it, so every peer that
  * carries our writes must register under that number.  Third hosts are not
  * compared: they can be added and removed one file at a time. */
 static bool
 is_misnumbered(const struct peer *peer, const struct export_info *info)
 {
-    struct export_numbers its = numbers_of(peer, info), ours = peer->numbers;
+    struct export_numbers its = info->numbers, ours = peer->numbers;
 
     return its.proxy && ours.proxy && rule_kept(RULE_NUMBERS) &&
            (its.cluster != ours.cluster || its.proxy != ours.proxy ||
@@ -225,7 +211,7 @@ static void
 warn_misnumbered(const struct peers *p, struct peer *peer,
                  const struct export_info *info)
 {
-    struct export_numbers its = numbers_of(peer, info);
+    struct export_numbers its = info->numbers;
     bool known = peer->misnumbered[0];
     char self[40] = "";
 
@@ -263,6 +249,8 @@ peers_link_problem(const struct peer *peer, const struct link_status *st,
         return "does not answer";
     if (export_info_parse(st->description, info) < 0)
         return "is not a detour proxy";
+    if (export_info_is_outdated(info))
+        return EXPORT_OUTDATED_TEXT;
     if (is_misnumbered(peer, info))
         return peer->misnumbered;
     if (want->id[0] == '\0')
@@ -342,16 +330,10 @@ look_locked(struct peers *p, struct peer *peer, const struct peers_lun *want,
     return ready;
 }
 
-/* An older proxy gives no evidence, but it probes in every interval, and its lag
- * includes a probe that is overdue. */
 static void
-take_evidence(const struct peers *p, struct peer *peer,
-              struct export_info *info, uint64_t asked_ms)
+take_evidence(struct peer *peer, const struct export_info *info,
+              uint64_t asked_ms)
 {
-    if (!info->gives_evidence)
-        info->age_ms[EVIDENCE_PROBED] = info->age_ms[EVIDENCE_WHOLE] =
-            p->lun->timers.probe_interval +
-            MAX(2 * info->lag_ms, EXPORT_LAG_LEAST_MS);
     for (size_t i = 0; i < EVIDENCE_KINDS; i++)
         if (info->age_ms[i] && info->age_ms[i] < asked_ms)
             peer->evidence_ms[i] =
@@ -360,7 +342,7 @@ take_evidence(const struct peers *p, struct peer *peer,
 
 /* What its connections show, whether it is ready or not. */
 static void
-listen_locked(const struct peers *p, struct peer *peer, struct route_peer *out)
+listen_locked(struct peer *peer, struct route_peer *out)
 {
     uint64_t now = clock_ms(), newest = 0;
 
@@ -394,7 +376,7 @@ listen_locked(const struct peers *p, struct peer *peer, struct route_peer *out)
             out->readonly = st.flags & NBD_FLAG_READ_ONLY;
             out->fenced_us = info.fenced;
             out->tests = info.tests;
-            take_evidence(p, peer, &info, asked_ms);
+            take_evidence(peer, &info, asked_ms);
         }
     }
     memcpy(out->evidence_ms, peer->evidence_ms, sizeof out->evidence_ms);
@@ -431,7 +413,7 @@ peers_view(struct peers *p, const struct peers_lun *want,
 
         out[i] = (struct route_peer){.ready = ready,
                                      .slow = info.slow || info.view.oversized};
-        listen_locked(p, &p->peers[i], &out[i]);
+        listen_locked(&p->peers[i], &out[i]);
         out[i].reservation = !out[i].ready      ? ROUTE_RESERVATION_UNKNOWN
                              : !info.tells_keys ? ROUTE_RESERVATION_NO_KEYS
                              : info.unreserved  ? ROUTE_RESERVATION_LACKING
@@ -610,6 +592,23 @@ report_peer_view(const struct link_status *st, const struct peers_lun *want)
     return report_view(&info.view, st->size);
 }
 
+/* Why the peer is not ready, if this link shows that; otherwise unknown. */
+static const char *
+link_cause(const struct peer *peer, const struct link_status *st,
+           const char *unknown)
+{
+    struct export_info info;
+
+    if (!st->would_serve && st->refusal[0])
+        return export_cause_name(export_refusal_parse(st->refusal).cause);
+    if (st->state != LINK_PARKED || !st->would_serve ||
+        export_info_parse(st->description, &info) < 0)
+        return unknown;
+    if (export_info_is_outdated(&info))
+        return export_cause_name(EXPORT_OUTDATED);
+    return is_misnumbered(peer, &info) ? "numbers" : unknown;
+}
+
 static json_t *
 report_peer(struct peers *p, struct peer *peer, const struct peers_lun *want)
 {
@@ -617,8 +616,7 @@ report_peer(struct peers *p, struct peer *peer, const struct peers_lun *want)
     struct link_status st;
     char problem[256];
     bool ready = look_locked(p, peer, want, &info, problem, sizeof problem);
-    const char *cause =
-        strcmp(problem, peer->misnumbered) == 0 ? "numbers" : "other";
+    const char *cause = "other";
     json_t *links = json_array();
     json_t *view = NULL;
 
@@ -643,8 +641,7 @@ report_peer(struct peers *p, struct peer *peer, const struct peers_lun *want)
         link_get_status(peer->links[i], &st);
         if (!view)
             view = report_peer_view(&st, want);
-        if (!st.would_serve && st.refusal[0])
-            cause = export_cause_name(export_refusal_parse(st.refusal).cause);
+        cause = link_cause(peer, &st, cause);
         json_array_append_new(
             links, json_pack("{ss ss ss sI so*}", "address",
                              peer->host->addresses[i % peer->host->naddresses],

@@ -160,8 +160,7 @@ struct session_limits {
     uint32_t max_io; /* bytes of a READ or WRITE */
     bool readonly, can_trim, can_zero;
     bool skips_flushes; /* it was opened for a LUN without a cache */
-    bool final_errors; /* a write that it fails is not in flight any more */
-    bool waits;        /* export_name.waits */
+    bool final_errors;  /* a write that it fails is not in flight any more */
 };
 
 /* session_limits - lent until session_close. */

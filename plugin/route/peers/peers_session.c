@@ -23,8 +23,10 @@ static void
 name_export(const struct peers *p, const struct peers_request *rq,
             struct export_name *name)
 {
-    *name =
-        (struct export_name){.generation = rq->generation, .conflicts = true};
+    *name = (struct export_name){.generation = rq->generation,
+                                 .conflicts = true,
+                                 .waits = true,
+                                 .cache = rq->cache};
     snprintf(name->lun, sizeof name->lun, "%s", p->lun->name);
     snprintf(name->client, sizeof name->client,
              rq->aside && rq->nfence ? "%.100s.fence" : "%s", p->client);
@@ -75,7 +77,6 @@ limits_of(const struct link_status *st)
         .can_trim = st->flags & NBD_FLAG_SEND_TRIM,
         .can_zero = st->flags & NBD_FLAG_SEND_WRITE_ZEROES,
         .final_errors = known && info.final_errors,
-        .waits = known && info.waits,
     };
 }
 
@@ -137,11 +138,7 @@ find_ready(struct session *s)
             continue;
         link_get_status(k, &st);
         found = !peers_link_problem(peer, &st, &s->want, &info, clock_ms());
-        s->name.conflicts = info.conflicts;
-        s->name.waits = info.waits;
-        s->name.cache = info.view.flush == VIEW_FLUSH_UNKNOWN
-                            ? VIEW_CACHE_UNKNOWN
-                            : s->want.cache;
+        s->name.release = info.release ? EXPORT_RELEASE : 0;
         if (found)
             break;
     }

@@ -15,7 +15,6 @@ static const struct course_route own = {
     .local = true, .max_io = 4096, .serial = 1};
 static const struct course_route peer = {
     .max_io = 4096, .can_trim = true, .serial = 2};
-static const struct course_route new_peer = {.waits = true, .serial = 3};
 
 static uint64_t now_ms = 1;
 
@@ -96,12 +95,10 @@ test_course_an_answer_leads_to_one_step(void **state)
          COURSE_PEER_LOST},
         {&peer, LUN_WRITE, -ESHUTDOWN, false, COURSE_ENTER, true, false,
          COURSE_PEER_DRAINS},
-        {&peer, LUN_WRITE, -ENOMEM, false, COURSE_ENTER, true, false,
+        {&peer, LUN_WRITE, -ENOMEM, true, COURSE_ENTER, true, false,
          COURSE_PEER_ERROR},
-        {&peer, LUN_WRITE, -EIO, false, COURSE_ENTER, true, true,
-         COURSE_PEER_LOST},
-        {&new_peer, LUN_WRITE, -EIO, false, COURSE_ENTER, true, false, 0},
-        {&new_peer, LUN_WRITE, -ENOMEM, false, COURSE_ENTER, true, false, 0},
+        {&peer, LUN_WRITE, -EIO, false, COURSE_ENTER, true, false, 0},
+        {&peer, LUN_WRITE, -ENOMEM, false, COURSE_ENTER, true, false, 0},
         {&own, LUN_WRITE, -EBUSY, true, COURSE_ENTER, true, false, 0},
         {&own, LUN_WRITE, -EBUSY, false, COURSE_ENTER, true, true,
          COURSE_LOCAL_ERROR},
@@ -263,7 +260,7 @@ test_course_without_a_final_answer_it_waits_alone(void **state)
     (void)state;
     for (enum lun_op op = LUN_READ; op <= LUN_FLUSH; op++) {
         waits_alone(&own, op, -EBUSY);
-        waits_alone(&new_peer, op, -ENOMEM);
+        waits_alone(&peer, op, -ENOMEM);
     }
 }
 
@@ -429,7 +426,7 @@ test_course_one_failover_costs_no_pause(void **state)
 static void
 test_course_drill_repeats_all_but_a_failed_flush(void **state)
 {
-    static const struct course_route drill = {.waits = true, .drill = true};
+    static const struct course_route drill = {.drill = true};
     static const int errors[] = {-EPERM, -EIO, -ENOSPC};
 
     (void)state;

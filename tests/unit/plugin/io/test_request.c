@@ -107,14 +107,14 @@ test_request_draining_peer_did_not_carry_it_out(void **state)
 }
 
 static void
-test_request_peer_without_memory_is_left(void **state)
+test_request_peer_without_a_final_answer_is_asked_again(void **state)
 {
     (void)state;
     ROUTES(GATE_PEER, GATE_LOCAL);
     ANSWERS({.error = -ENOMEM});
     assert_int_equal(run(LUN_WRITE, 0, 512), 0);
-    assert_int_equal(t.nreports, 1);
-    assert_report(0, ROUTE_EV_PEER_ERROR, false);
+    assert_int_equal(t.nreports, 0);
+    assert_int_equal(t.ncommands, 2);
 }
 
 static void
@@ -523,7 +523,7 @@ main(void)
         TEST(test_request_answers_of_own_paths_are_noted),
         TEST(test_request_broken_connection_dirties_only_what_was_sent),
         TEST(test_request_draining_peer_did_not_carry_it_out),
-        TEST(test_request_peer_without_memory_is_left),
+        TEST(test_request_peer_without_a_final_answer_is_asked_again),
         TEST(test_request_flags_reach_the_peer),
         TEST(test_request_is_not_sent_again_for_a_client_that_is_gone),
         TEST(test_request_is_sent_again_for_a_client_that_is_there),

@@ -168,7 +168,6 @@ test_request_peers_doubtful_word_is_believed_the_second_time(void **state)
     static const enum lun_op ops[] = {LUN_READ, LUN_WRITE, LUN_ZERO};
 
     (void)state;
-    t.limits.waits = true;
     ROUTES(GATE_PEER);
     for (size_t i = 0; i < sizeof ops / sizeof *ops; i++) {
         t.next_answer = 0;
@@ -179,20 +178,6 @@ test_request_peers_doubtful_word_is_believed_the_second_time(void **state)
         assert_int_equal(run(ops[i], 0, 512), -EIO);
     }
     assert_int_equal(t.nreports, 0); /* the VMs' other requests go on there */
-}
-
-/* An older proxy's kernel may have given up a write that the array still has.
- */
-static void
-test_request_write_that_an_older_peer_fails_is_fenced_first(void **state)
-{
-    (void)state;
-    ROUTES(GATE_PEER, GATE_LOCAL);
-    ANSWERS({.error = -EIO});
-    assert_int_equal(run(LUN_WRITE, 0, 512), 0);
-    assert_report(0, ROUTE_EV_PEER_LOST, true);
-    assert_int_equal(t.reports[0].failed, 1);
-    assert_int_equal(t.ncommands, 1);
 }
 
 int
@@ -207,7 +192,6 @@ main(void)
         TEST(test_request_path_errors_never_reach_the_vm),
         TEST(test_request_waits_for_a_final_answer_until_queue_limit),
         TEST(test_request_has_its_own_limit_in_a_borrowed_loop),
-        TEST(test_request_write_that_an_older_peer_fails_is_fenced_first),
         TEST(test_request_refused_trim_succeeds_on_every_route),
         TEST(test_request_peers_word_is_passed_at_once),
         TEST(test_request_peers_doubtful_word_is_believed_the_second_time),

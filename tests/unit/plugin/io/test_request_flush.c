@@ -124,7 +124,6 @@ static void
 test_request_failed_flush_of_a_write_at_a_peer_is_told(void **state)
 {
     (void)state;
-    t.limits.waits = true;
     ROUTES(GATE_PEER);
     ANSWERS({.error = -EIO}, {.error = -EIO});
     assert_int_equal(run_flags(LUN_WRITE, LUN_FUA, 0, 512), -EIO);

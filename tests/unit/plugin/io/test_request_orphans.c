@@ -124,7 +124,6 @@ test_request_peers_doubtful_word_leaves_no_range(void **state)
 {
     (void)state;
     t.by_range = true;
-    t.limits.waits = true;
     ROUTES(GATE_PEER);
     ANSWERS({.error = -EIO}, {.error = -EIO});
     assert_int_equal(run(LUN_WRITE, 0, 512), -EIO);

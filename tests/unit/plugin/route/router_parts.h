@@ -475,7 +475,7 @@ __wrap_link_get_status(struct link *k, struct link_status *st)
         .size = t.peer_size,
         .flags = t.peers_readonly ? NBD_FLAG_READ_ONLY : 0,
     };
-    info.gives_evidence = true;
+    info.release = EXPORT_RELEASE;
     info.age_ms[EVIDENCE_PROBED] = info.age_ms[EVIDENCE_WHOLE] = 1;
     info.tells_keys = t.says[peer] != ROUTE_RESERVATION_NO_KEYS;
     info.unreserved = t.says[peer] == ROUTE_RESERVATION_LACKING;

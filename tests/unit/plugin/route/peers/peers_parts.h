@@ -238,8 +238,9 @@ parked(void)
                              .size = GIB,
                              .block_min = 512};
 
-    snprintf(st.description, sizeof st.description,
-             "detour 1 id=naa.6001 state=serving load=0 sessions=0");
+    snprintf(
+        st.description, sizeof st.description,
+        "detour 1 id=naa.6001 state=serving load=0 sessions=0 flush=native");
     return st;
 }
 

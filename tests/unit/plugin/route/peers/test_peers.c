@@ -163,8 +163,9 @@ test_peers_another_lun_is_not_ready(void **state)
     t.says[1].size = GIB / 2;
     assert_false(is_ready(0));
     t.says[1] = parked();
-    snprintf(t.says[1].description, sizeof t.says[1].description,
-             "detour 1 id=naa.6002 state=serving load=0 sessions=0");
+    snprintf(
+        t.says[1].description, sizeof t.says[1].description,
+        "detour 1 flush=native id=naa.6002 state=serving load=0 sessions=0");
     assert_false(is_ready(0));
 }
 
@@ -207,7 +208,7 @@ static bool
 is_ready_with(const char *words)
 {
     snprintf(t.says[1].description, sizeof t.says[1].description,
-             "detour 1 id=naa.6001 %s", words);
+             "detour 1 flush=native id=naa.6001 %s", words);
     peers_tend(peers, &want, 0);
     return is_ready(0);
 }
@@ -234,15 +235,24 @@ test_peers_other_numbers_are_not_ready(void **state)
 }
 
 static void
-test_peers_numbers_of_an_older_proxy_are_in_its_keys(void **state)
+test_peers_outdated_proxy_is_not_ready(void **state)
 {
+    json_auto_t *report = NULL;
+    const json_t *b;
+
     (void)state;
-    assert_true(is_ready_with(""));
-    assert_true(is_ready_with("key=de70000003000001 yours=de70000001000001"));
-    assert_false(is_ready_with("key=de70000003000001 yours=de70000002000001"));
-    assert_false(is_ready_with("key=de70007003000001 yours=0"));
-    assert_false(is_ready_with("key=de70000002000001 yours=0"));
-    assert_false(is_ready_with("key=0 yours=0")); /* the last key counts */
+    strcpy(t.says[1].description, "detour 1 id=naa.6001 waits=1 evidence=1");
+    peers_tend(peers, &want, 0);
+    assert_false(is_ready(0));
+    report = peers_report(peers, &want);
+    b = json_array_get(report, 0);
+    assert_string_equal(json_string_value(json_object_get(b, "cause")),
+                        "outdated");
+    assert_string_equal(json_string_value(json_object_get(b, "reason")),
+                        "runs a release before 0.6.0: upgrade it");
+    strcpy(t.says[1].description, "detour 1 id=naa.6001 release=7");
+    assert_true(is_ready(0));
+    assert_true(is_ready_with("")); /* 0.6.0 */
 }
 
 static void
@@ -254,7 +264,8 @@ test_peers_other_numbers_get_no_go(void **state)
 
     (void)state;
     assert_true(is_ready_with("cluster=0 me=3 you=1"));
-    strcpy(t.says[1].description, "detour 1 id=naa.6001 cluster=0 me=2 you=1");
+    strcpy(t.says[1].description,
+           "detour 1 flush=native id=naa.6001 cluster=0 me=2 you=1");
     s = peers_ask(peers, &rq);
     assert_int_equal(session_answer(s, why, sizeof why), -EAGAIN);
     assert_int_equal(t.gos, 0);
@@ -282,7 +293,8 @@ tell_keys(const char *key, const char *yours)
 {
     t.says[1].info_ms = clock_ms();
     snprintf(t.says[1].description, sizeof t.says[1].description,
-             "detour 1 id=naa.6001 state=serving load=0 sessions=0 key=%s "
+             "detour 1 flush=native id=naa.6001 state=serving load=0 "
+             "sessions=0 key=%s "
              "held=9999999999 yours=%s",
              key, yours);
 }
@@ -366,7 +378,7 @@ test_peers_refusal_does_not_make_an_old_report_look_new(void **state)
         t.says[i].info_ms = 100;
         t.says[i].rtt_us = 30000;
         snprintf(t.says[i].description, sizeof t.says[i].description,
-                 "detour 1 id=naa.6001 lag=700");
+                 "detour 1 flush=native id=naa.6001 lag=700");
     }
     peers_tend(peers, &want, 0);
     t.refuses_at = two[1];
@@ -413,7 +425,7 @@ main(void)
         TEST(test_peers_larger_blocks_than_ours_are_not_ready),
         TEST(test_peers_late_answer_is_not_ready),
         TEST(test_peers_other_numbers_are_not_ready),
-        TEST(test_peers_numbers_of_an_older_proxy_are_in_its_keys),
+        TEST(test_peers_outdated_proxy_is_not_ready),
         TEST(test_peers_other_numbers_get_no_go),
         TEST(test_peers_numbers_do_not_matter_without_reservations),
         TEST(test_peers_another_lun_of_the_same_identity_is_not_ready),
