@@ -16,9 +16,6 @@ PREFIX   ?= /usr/local
 BUILD    ?= build
 # One name for one folder, or its dependency files would name other objects.
 override BUILD := $(patsubst $(CURDIR)/%,%,$(abspath $(BUILD)))
-ifeq ($(origin CC),default) # make has one of its own
-CC       := gcc
-endif
 SANITIZE ?=
 GOALS    := $(or $(MAKECMDGOALS),all)
 MAKEFLAGS += --no-print-directory
@@ -65,6 +62,14 @@ after-install-deps:
 	  $(MAKE) $(if $(filter -j%,$(MAKEFLAGS)),,--jobs=$$(nproc)) $$goal || exit; done
 
 else
+
+# The compiler, or why there is none.  make has a CC of its own, which does not count.
+COMPILER := $(shell CC='$(if $(filter default,$(origin CC)),,$(CC))' deploy/compiler 2>&1)
+ifeq ($(.SHELLSTATUS),0)
+CC       := $(COMPILER)
+else
+NO_COMPILER := $(COMPILER)
+endif
 
 # $(call step,WHAT) begins a recipe line: one short line instead of the command.
 ifneq ($(V)$(findstring s,$(firstword -$(MAKEFLAGS))),)
@@ -145,6 +150,7 @@ WORDS    := $(if $(findstring '"$(VERSION)"',$(BUILT)),$(BUILT),$(WORDS))
 endif
 ifneq ($(filter-out $(WITHOUT_DEPS),$(GOALS)),)
 ifneq ($(WORDS),$(BUILT))
+$(if $(NO_COMPILER),$(error $(NO_COMPILER)))
 $(shell mkdir -p $(BUILD))$(file >$(BUILD)/flags,$(WORDS))
 endif
 ifneq ($(REPORTED),$(strip $(file <$(BUILD)/version)))
@@ -245,7 +251,7 @@ clean:
 	rm -rf $(BUILD)
 help:
 	@echo 'make            build plugin, proxy, detour-health, detourctl, man pages'
-	@echo '                (V=1: print each command; ISCSI=0: without libiscsi)'
+	@echo '                (needs GCC 16; V=1: print each command; ISCSI=0: without libiscsi)'
 	@echo 'make demo       a SAN and three hosts in network namespaces: lose'
 	@echo '                paths, a peer, a network, under a verifying load'
 	@echo 'make play       that cluster with a prompt: cause the faults yourself'

@@ -213,7 +213,7 @@ tour: all $(TOOLS)
 # Each target for T= seconds, all side by side; F="NAME..." runs only those.
 .PHONY: fuzz
 fuzz:
-	@$(MAKE) BUILD=$(BUILD)/fuzz CC=clang SANITIZE=fuzzer-no-link,address,undefined \
+	@$(MAKE) BUILD=$(BUILD)/fuzz CC=clang-22 SANITIZE=fuzzer-no-link,address,undefined \
 	  $(patsubst %,$(BUILD)/fuzz/tests/fuzz/fuzz_%,$(or $(F),$(FUZZED)))
 	@tests/fuzz/run $(BUILD)/fuzz $(or $(T),60) $(or $(F),$(FUZZED))
 
@@ -251,7 +251,7 @@ release-check:
 lint:
 	@BUILD=$(BUILD) .ci/lint $(DEFINES) -std=gnu23
 format:
-	clang-format -i $(foreach d,$(PARTS) tests,$(call below,$(d),*.[ch]))
+	clang-format-22 -i $(foreach d,$(PARTS) tests,$(call below,$(d),*.[ch]))
 shellcheck:
 	shellcheck $(wildcard tests/*/*.sh $(patsubst %,tests/%/*/*.sh,fault lab sim)) tests/run-one \
 	  tests/lab/lab $(addprefix tests/lab/machine/,init obey start files array paths ocfs2) \

@@ -21,7 +21,7 @@ chmod 755 "$dir/pkg-config"
 # would_make GOAL - what make would do; MAKELEVEL: it installs nothing
 would_make() {
     env -u MAKEFLAGS PATH="$dir:$PATH" MAKELEVEL=1 \
-        make --dry-run BUILD="$dir/build" "$1"
+        make --dry-run --no-print-directory BUILD="$dir/build" "$1"
 }
 check "it builds" would_make all
 check "it installs" would_make install
@@ -32,6 +32,10 @@ for goal in check check-faults check-all fault ghosts; do
     check_fails "make $goal names a mistyped test before it builds" 'no test matches: nosuch' \
         env -u MAKEFLAGS MAKELEVEL=1 make --dry-run "BUILD=$dir/build" $goal T="ghost- nosuch"
 done
+printf '#!/bin/sh\necho 14.2.0\n' | install /dev/stdin "$dir/old-gcc"
+is "an older compiler gets one message, and nothing is built" \
+    "$(CC=$dir/old-gcc would_make all 2>&1 | sed 's/.*\(needs GCC 16\).*/\1/')" 'needs GCC 16'
+check "make clean needs no compiler" env "CC=$dir/old-gcc" make --dry-run clean
 mkdir "$dir/my tree" && cp Makefile "$dir/my tree"
 check_fails "a path with a space is refused" 'path with a space' make -C "$dir/my tree"
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: deploy; needs: clang-tidy shellcheck mypy
+# tier: deploy; needs: clang-tidy-22 shellcheck mypy
 # make lint looks at files that are not listed, in a tree without git.
 set -u
 

@@ -26,6 +26,12 @@ is "the storage plugin and the AppArmor rule lie where they are read" \
 is "each package checks before an upgrade" "$(for deb in "$dir"/deb/*.deb; do
     dpkg-deb --info "$deb" preinst | grep -c 'too old for an upgrade'
 done | xargs)" "1 1 1 1 1 1"
+
+for deb in "$dir"/deb/*.deb; do dpkg-deb --extract "$deb" "$dir/root"; done
+compiler_files=$(realpath "$($(deploy/compiler) -print-file-name=include)/../../../..")
+is "no program has a library path of its own, or names the compiler's files" \
+    "$(find "$dir/root" -type f -exec readelf --dynamic {} + 2>/dev/null | grep -E 'R(UN)?PATH'
+        grep -rlF "$compiler_files/gcc" "$dir/root")" ""
 if command -v lintian >/dev/null; then
     is "lintian has nothing to say" \
         "$(lintian --fail-on none --tag-display-limit 0 "$dir"/deb/*.deb)" ""

@@ -3,18 +3,13 @@
 # and are only unpacked.
 # shellcheck shell=bash
 PATH=$PATH:/usr/sbin:/sbin
-
-# suite_apt ARGUMENTS... - the machine's own package lists stay as they are.
-suite_apt() {
-    apt-get -q -o "APT::Sandbox::User=$(id -un)" -o "Dir::Etc::SourceList=$PWD/sources.list" \
-        -o Dir::Etc::SourceParts=- -o "Dir::State::Lists=$PWD/lists" -o "Dir::Cache=$PWD" \
-        -o Dir::State::Status=/dev/null -o Acquire::Languages=none "$@"
-}
+# shellcheck source=deploy/other-suite.sh
+. "${BASH_SOURCE[0]%/*}/../../deploy/other-suite.sh"
 
 # build_begin DIRECTORY SUITE - exits if DIRECTORY exists.  Otherwise it enters the
 # temporary DIRECTORY.new, where suite_apt has the lists of SUITE.
 build_begin() {
-    local program mirror
+    local program
     mkdir -p "${1%/*}"
     exec 9>"$1.lock"
     flock 9
@@ -22,16 +17,12 @@ build_begin() {
     for program in gcc make flex bison bc depmod patchelf xz; do
         command -v $program >/dev/null || { echo "$program is not installed" && exit 1; }
     done
-    # shellcheck disable=SC2016 # apt expands it
-    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' 'Component: main' | sed -n 1p)
     BUILD_WORK=$1.new
     rm -rf "$BUILD_WORK"
     trap 'rm -rf "$BUILD_WORK"' EXIT
-    mkdir -p "$BUILD_WORK"/{lists/partial,linux,root/lib}
+    mkdir -p "$BUILD_WORK"/{linux,root/lib}
     cd "$BUILD_WORK" || exit
-    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg]" \
-        "${mirror:?apt knows no Debian mirror} $2 main" >sources.list
-    suite_apt update --error-on=any
+    suite_choose "$2"
 }
 
 # unpack_linux PACKAGE [TAR-ARGUMENT...] - a linux-source-X.Y, into ./linux.

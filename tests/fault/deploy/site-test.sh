@@ -29,7 +29,7 @@ with_plugin() {
     local plugin
     plugin=$(echo "$(server_root a)"/usr/lib/*/nbdkit/plugins/nbdkit-detour-plugin.so)
     # shellcheck disable=SC2046 # words
-    gcc -shared -fPIC -Wl,-Bsymbolic,-z,nodelete "-Wl,--wrap=$1" -o "$plugin.new" "-I$LAB_TOP" -D_GNU_SOURCE -xc - -xnone \
+    $("$LAB_TOP/deploy/compiler") -std=gnu23 -shared -fPIC -Wl,-Bsymbolic,-z,nodelete "-Wl,--wrap=$1" -o "$plugin.new" "-I$LAB_TOP" -D_GNU_SOURCE -xc - -xnone \
         "$BUILD"/{plugin/plugin.o,libplugin.a,liblun.a,libcommon.a} \
         $(pkg-config --libs libmicrohttpd liburing libiscsi blkid libudev jansson libnbd gnutls) <<<"$2" ||
         lab_failed "cannot build a plugin without $1"
