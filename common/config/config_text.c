@@ -99,7 +99,7 @@ config_text_read(int fd, char **text, size_t *len)
 
     *text = NULL;
     if (encoding) {
-        char *wide = malloc(GROWTH(*len) + 1);
+        char *wide = calloc(1, GROWTH(*len) + 1);
 
         r = wide ? to_utf8(encoding, (char *)bytes, *len, wide) : -ENOMEM;
         explicit_bzero(bytes, *len); /* it may be a secret */
