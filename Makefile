@@ -86,7 +86,9 @@ WARNINGS += -Werror
 endif
 OPT      ?= -O2 -g
 HARDEN   := $(if $(findstring _FORTIFY_SOURCE,$(CPPFLAGS) $(CFLAGS)),,\
-            -D_FORTIFY_SOURCE=2) -fstack-protector-strong
+            -D_FORTIFY_SOURCE=3) -fstack-protector-strong -fstack-clash-protection \
+            -fstrict-flex-arrays=3 $(if $(findstring clang,$(CC)),,-fzero-init-padding-bits=all) \
+            $(if $(filter x86_64,$(shell uname -m)),-fcf-protection)
 ifneq ($(SANITIZE),)
 OPT      := -O1 -g -fno-omit-frame-pointer
 HARDEN   := -fsanitize=$(SANITIZE) -fno-sanitize-recover=undefined \
