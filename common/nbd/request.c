@@ -5,6 +5,7 @@
 #include <errno.h>
 
 #include "common/nbd/nbd.h"
+#include "common/range.h"
 
 #define CONTEXT_ID 1u /* the one that negotiate.c gave out */
 
@@ -29,7 +30,7 @@ check_range(const struct nbd_request *r, const struct request_export *x,
 
     if (r->count == 0 || !(fits || r->type == NBD_CMD_TRIM))
         return -EINVAL;
-    if (r->offset > x->size || r->count > x->size - r->offset)
+    if (!range_fits(r->offset, r->count, x->size))
         return beyond;
     return 0;
 }

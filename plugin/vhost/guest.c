@@ -10,6 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/range.h"
+
 #define LOG_PAGE 4096
 #define FILE_MAX (UINT64_C(1) << 52) /* keeps sums from overflowing */
 
@@ -118,7 +120,7 @@ guest_find(const struct guest *g, uint64_t user_address, uint64_t size)
     for (size_t i = 0; i < GUEST_REGIONS; i++) {
         uint64_t at = user_address - g->regions[i].user_address;
 
-        if (at < g->maps[i].size && size <= g->maps[i].size - at)
+        if (at < g->maps[i].size && range_fits(at, size, g->maps[i].size))
             return g->maps[i].bytes + at;
     }
     return NULL;

@@ -9,6 +9,8 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "common/range.h"
+
 #define TABLE_MAX (1U << 20) /* bytes at either end of the LUN */
 
 /* libblkid wants a file, and the LUN may be reachable only through a peer.  So
@@ -101,7 +103,7 @@ range_locate(struct range *r, const struct router_lun *lun, range_read *read)
             return found ? "several partitions have this PARTUUID"
                          : "the LUN has no such GPT or primary partition";
     }
-    if (r->offset >= lun->size || r->size > lun->size - r->offset)
+    if (r->offset >= lun->size || !range_fits(r->offset, r->size, lun->size))
         return "the range goes beyond the end of the LUN";
     if (r->offset % lun->block_size || r->size % lun->block_size)
         return "offset and size must be multiples of the LUN's block size";

@@ -5,6 +5,8 @@
 #include <endian.h>
 #include <string.h>
 
+#include "common/range.h"
+
 #define SECTOR 512
 
 /* With header and status they fit QEMU's default queue without an indirect
@@ -54,11 +56,12 @@ static int
 place(const struct vblk_disk *d, enum lun_op op, uint64_t sector,
       uint64_t count, struct lun_command *command)
 {
-    uint64_t offset = sector * SECTOR;
+    uint64_t offset;
 
-    if (sector > d->size / SECTOR || count > d->size - offset ||
-        count >= UINT32_MAX || offset % d->block_size ||
-        count % d->block_size || (d->readonly && op != LUN_READ))
+    if (ckd_mul(&offset, sector, SECTOR) ||
+        !range_fits(offset, count, d->size) || count >= UINT32_MAX ||
+        offset % d->block_size || count % d->block_size ||
+        (d->readonly && op != LUN_READ))
         return VIRTIO_BLK_S_IOERR;
     command->op = op;
     command->offset = d->offset + offset;
