@@ -557,7 +557,7 @@ int lun_extents(struct lun *l, uint64_t offset, uint64_t count,
  *          -ESTALE     it is not the LUN that was expected
  * threads: one at a time for a LUN
  */
-int lun_register(struct lun *l, uint64_t deadline_ms);
+[[nodiscard]] int lun_register(struct lun *l, uint64_t deadline_ms);
 
 /* lun_release - the caller is done with writing for now.
  *
@@ -650,7 +650,8 @@ void lun_adopt_witness(struct lun *l, uint64_t key);
  *          possible again when that host has a new key.
  * threads: any
  */
-int lun_fence(struct lun *l, unsigned host_number, uint64_t deadline_ms);
+[[nodiscard]] int lun_fence(struct lun *l, unsigned host_number,
+                            uint64_t deadline_ms);
 
 /* lun_fence_lost_keys - a fence of no host: read the keys, for lun_get_keys, and
  * reset the LUN only if the array has lost them.  Errors as lun_fence. */

@@ -17,8 +17,9 @@ struct slots_kind {
 
 /* slots_make - path appears, complete and on disk, in the place of what is
  * there, or else not when something is there already (which is fine). */
-int slots_make(const char *path, const char *folder,
-               const struct slots_kind *kind, const char *text, bool replace);
+[[nodiscard]] int slots_make(const char *path, const char *folder,
+                             const struct slots_kind *kind, const char *text,
+                             bool replace);
 
 /* slots_load - what was saved last, and its sequence for the next slots_save.
  *
@@ -38,14 +39,14 @@ char *slots_read(const char *path, const struct slots_kind *kind);
  * sequence: one more than that of the last one that was saved
  * errors:   -errno; -EOVERFLOW: the text is too long
  */
-int slots_save(int fd, const struct slots_kind *kind, uint64_t sequence,
-               const char *text);
+[[nodiscard]] int slots_save(int fd, const struct slots_kind *kind,
+                             uint64_t sequence, const char *text);
 
 /* slots_sum - CRC-32 of IEEE 802.3. */
 uint32_t slots_sum(const char *text);
 
 /* slots_sync_folder - names that were made in it are on disk; or -errno. */
-int slots_sync_folder(const char *folder);
+[[nodiscard]] int slots_sync_folder(const char *folder);
 
 /* slots_path - STATEDIR/LUN@.SUFFIX, a file that all processes of the host
  * share.  No client's state file has an '@' in its name.

@@ -71,7 +71,7 @@ int state_peek(int fd, struct state *s);
 /* state_save - on disk (fdatasync) when it returns 0; else -errno, and a
  * successor finds s or what was saved before.  Saving the same again costs
  * nothing. */
-int state_save(struct state_file *f, const struct state *s);
+[[nodiscard]] int state_save(struct state_file *f, const struct state *s);
 
 /* state_close - unlock and free; NULL is fine. */
 void state_close(struct state_file *f);

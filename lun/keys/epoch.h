@@ -30,8 +30,9 @@ uint32_t epoch_last(const char *statedir, const char *lun);
  * errors:  -errno; load returns how many there are, 0 without the file,
  *          -E2BIG more than max, -EUCLEAN the file is damaged
  */
-int epoch_save_keys(const char *statedir, const char *lun, const char *process,
-                    const uint64_t *keys, size_t n);
+[[nodiscard]] int epoch_save_keys(const char *statedir, const char *lun,
+                                  const char *process, const uint64_t *keys,
+                                  size_t n);
 int epoch_load_keys(const char *statedir, const char *lun, const char *process,
                     uint64_t *keys, size_t max);
 

@@ -60,11 +60,13 @@ ledger_has_paths_of(const struct ledger *g, uint64_t key)
 int ledger_read(const struct lun_options *opt, struct ledger *g);
 
 /* ledger_draw - raise the epoch.  With all_over, no write so far can take effect. */
-int ledger_draw(const struct lun_options *opt, bool all_over, struct ledger *g);
+[[nodiscard]] int ledger_draw(const struct lun_options *opt, bool all_over,
+                              struct ledger *g);
 
 /* ledger_seal - the drawn key is registered on these paths, and may be used. */
-int ledger_seal(const struct lun_options *opt, const struct ledger_paths *paths,
-                bool ordered, struct ledger *g);
+[[nodiscard]] int ledger_seal(const struct lun_options *opt,
+                              const struct ledger_paths *paths, bool ordered,
+                              struct ledger *g);
 
 /* ledger_adopt - the caller will write with the used key, which another process has
  * made.  If that key's paths are unknown, they are among these. */

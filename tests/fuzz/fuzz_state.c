@@ -21,7 +21,8 @@ write_slots(const char *name, const struct slots_kind *kind,
     char *text = strndup((const char *)data, len);
 
     must(text);
-    slots_make(fuzz_file(name, "", 0), fuzz_directory(), kind, text, true);
+    (void)slots_make(fuzz_file(name, "", 0), fuzz_directory(), kind, text,
+                     true); /* an overlong text leaves the file empty */
     free(text);
 }
 

@@ -73,11 +73,11 @@ int block_write_fd(const struct block *b, const struct device *d);
  *
  * errors:  -ETIMEDOUT, or what flock gave
  */
-int block_succeed(struct block *b, uint64_t deadline_ms);
+[[nodiscard]] int block_succeed(struct block *b, uint64_t deadline_ms);
 
 /* As hostlock_shared, hostlock_exclusive and hostlock_drop, for the host lock. */
-int block_host_shared(struct block *b, uint64_t deadline_ms);
-int block_host_exclusive(struct block *b, uint64_t deadline_ms);
+[[nodiscard]] int block_host_shared(struct block *b, uint64_t deadline_ms);
+[[nodiscard]] int block_host_exclusive(struct block *b, uint64_t deadline_ms);
 void block_host_drop(struct block *b);
 
 /* block_locks_drop - release both locks, although hung reads may keep their

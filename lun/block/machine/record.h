@@ -22,6 +22,6 @@ struct key_record {
 struct key_record key_record_load(int fd);
 
 /* key_record_save - errors: -errno. */
-int key_record_save(int fd, const struct key_record *r);
+[[nodiscard]] int key_record_save(int fd, const struct key_record *r);
 
 #endif
