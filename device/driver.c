@@ -30,7 +30,7 @@ driver_read(const struct driver *d, int n, const char *file, char *line,
     errno = ENODATA;
     if (!fgets(line, len, f))
         return false;
-    line[strcspn(line, "\n")] = '\0';
+    *strchrnul(line, '\n') = '\0';
     return line[0] != '\0';
 }
 

@@ -104,6 +104,7 @@ read_file(const char *path)
                                 : EILSEQ;
     fclose(f);
     note_failure(path, err);
+    /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): TEXT frees it */
     return err ? NULL : text_format("%s", len < 0 ? "" : text);
 }
 

@@ -35,6 +35,7 @@ users_command_line(const char *root, const char *pid)
 
     while (f && getdelim(&word, &room, '\0', f) > 0)
         json_array_append_new(words, json_string_nocheck(word));
+    /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): TEXT frees it */
     return words;
 }
 

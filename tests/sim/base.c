@@ -31,10 +31,11 @@ dice(uint64_t n)
 void *
 resize(void *memory, size_t size)
 {
-    memory = realloc(memory, MAX(size, 1));
-    if (!memory)
+    void *resized = realloc(memory, MAX(size, 1));
+
+    if (!resized)
         abort();
-    return memory;
+    return resized;
 }
 
 void *

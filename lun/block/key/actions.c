@@ -282,7 +282,8 @@ key_actions_record(struct block *b, struct key_actions *x,
 {
     int err = 0;
 
-    if (x->turn.fds[0] >= 0 && memcmp(record, &x->saved, sizeof *record) != 0)
+    if (x->turn.fds[0] >= 0 && memcmp(&record->carriers, &x->saved.carriers,
+                                      sizeof record->carriers) != 0)
         err = key_record_save(x->turn.fds[0], record);
     if (err)
         log_warning("lun %s: cannot record this host's own fence in the run "
