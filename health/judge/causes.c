@@ -20,7 +20,8 @@ struct grouping {
     struct effect effects[OUTLOOK_FINE];
     json_t *kinds;  /* process name: its outlook_kind, unless that is fine */
     json_t *down;   /* LUN with all paths down: true if an effect reports it */
-    json_t *groups; /* key: {"check": the first, "about": names, "reasons"} */
+    json_t *groups; /* key: {"check": the first, "about": names, "reasons",
+                     *       "varies": the others have other advice} */
     bool failed;    /* out of memory */
 };
 
@@ -151,6 +152,9 @@ add_check(struct grouping *g, json_t *check)
                     json_pack("{s:O, s:[]}", "check", check, "about")));
     group = json_object_get(g->groups, key);
     note(g, names_add(json_object_get(group, "about"), subject(check)));
+    if (!field_is(json_object_get(group, "check"), "advice",
+                  field_text(check, "advice")))
+        note(g, json_object_set_new(group, "varies", json_true()));
     note(g, json_array_append_new(field_list(group, "reasons"),
                                   general_reason(check)));
 }
@@ -224,7 +228,7 @@ group_message(const json_t *group)
 {
     const json_t *check = json_object_get(group, "check");
     json_t *about = json_object_get(group, "about");
-    const char *name = json_array_size(about) > 1 ? subject(check) : "";
+    bool several = json_array_size(about) > 1;
     char what[NAMES_TEXT_MAX], reason[400];
     struct outlook_words w;
 
@@ -234,11 +238,12 @@ group_message(const json_t *group)
         names_print(about, what);
     else
         names_count(about, is_about_lun(check) ? "LUNs" : "processes", what);
-    if (*name)
+    if (several)
         names_ranges(json_object_get(group, "reasons"), reason, sizeof reason);
     else
         field_print(reason, sizeof reason, "%s", field_text(check, "reason"));
-    names_advise(field_text(check, "advice"), name, w.advice, sizeof w.advice);
+    field_print(w.advice, sizeof w.advice, "%s%s", field_text(check, "advice"),
+                several && field_true(group, "varies") ? NAMES_LIKEWISE : "");
     field_print(w.text, sizeof w.text, "%s%s: %s%s", title(check), what, reason,
                 *reason && reason[strlen(reason) - 1] == '.' ? "" : ".");
     return message(field_text(check, "status"), field_text(check, "aspect"),

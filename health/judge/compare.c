@@ -125,18 +125,37 @@ compare_advise_paths(const json_t *plugin, const json_t *stalled,
     return advice;
 }
 
+/* returns: a ready peer that does not carry the I/O, or NULL */
+static const json_t *
+another_peer(const json_t *plugin, const char *carrier)
+{
+    JSON_EACH(peer, json_object_get(plugin, "peers"))
+        if (field_is(peer, "state", "ready") &&
+            !field_is(peer, "host", carrier))
+            return peer;
+    return nullptr;
+}
+
 const char *
 compare_advise_stall(const json_t *plugin, const json_t *stalled,
                      char advice[COMPARE_ADVICE_MAX])
 {
+    const char *carrier = field_text(json_object_get(plugin, "route"), "peer");
+    const json_t *other = another_peer(plugin, carrier);
+    char redirect[COMPARE_ADVICE_MAX] = "";
+
     if (!is_redirected(plugin))
         return compare_advise_paths(plugin, stalled, advice);
-    if (!blame_array(plugin, stalled, advice))
-        field_print(advice, COMPARE_ADVICE_MAX,
-                    "Check the paths of %s, which carries the I/O, and the "
-                    "network to it. To use another peer%s: detourctl redirect "
-                    "%s PEER",
-                    field_text(json_object_get(plugin, "route"), "peer"),
-                    price_of_redirect(plugin), field_text(plugin, "lun"));
+    if (blame_array(plugin, stalled, advice))
+        return advice;
+    if (other)
+        field_print(redirect, sizeof redirect,
+                    " To use another peer%s: detourctl redirect %s %s",
+                    price_of_redirect(plugin), field_text(plugin, "lun"),
+                    field_text(other, "host"));
+    field_print(advice, COMPARE_ADVICE_MAX,
+                "Check the paths of %s, which carries the I/O, and the network "
+                "to it.%s",
+                carrier, redirect);
     return advice;
 }

@@ -92,34 +92,47 @@ check_configuration(struct bench *b, const char *lun, const json_t *answer)
     bench_add(b, &c);
 }
 
-/* The same for all LUNs, so that they share one cause. */
+/* The units give their plugin the client "main", or the name of their instance. */
 static const char *
-advice_if_silent(const char *process)
+advice_if_silent(const char *process, const char *lun, char *advice,
+                 size_t room)
 {
+    static const char plugin[] = "VMs wait while their plugin is stopped or "
+                                 "hangs. Check it: systemctl status";
+    char prefix[UNIT_NAME_MAX];
+    const char *client;
+
     if (strcmp(process, "proxy") == 0)
         return "Peers cannot fail over through a proxy that is stopped or "
                "hangs. Check it: systemctl status detour-proxy";
-    return "VMs wait while their plugin is stopped or hangs. Check it: "
-           "systemctl status detour-plugin@LUN, or detour-vhost@DISK";
+    field_print(prefix, sizeof prefix, "plugin-%s-", lun ? lun : "");
+    client = strncmp(process, prefix, strlen(prefix)) == 0
+                 ? process + strlen(prefix)
+                 : "*";
+    if (strcmp(client, "main") == 0)
+        field_print(advice, room, "%s detour-plugin@%s", plugin, lun);
+    else
+        field_print(advice, room, "%s 'detour-*@%s.service'", plugin, client);
+    return advice;
 }
 
 static void
 check_process(struct bench *b, const struct picture_source *s)
 {
     bool silent = picture_silent(s, PICTURE_SILENT_MS, b->now->ms);
-    char text[400];
+    char text[400], advice[300];
     struct check c = {
         .lun = judge_lun_of(b->p, s),
         .aspect = "process",
         .level = silent ? LEVEL_FAIL : LEVEL_PASS,
         .value = json_string(silent ? "silent" : "answers"),
-        .advice = advice_if_silent(s->name),
     };
 
     turn_to(b, s->name, s->answered_ms);
     if (silent) {
         const char *why = s->error[0] ? s->error : "not polled";
 
+        c.advice = advice_if_silent(s->name, c.lun, advice, sizeof advice);
         c.since_s = picture_age(s->answered_ms, b->now);
         if (s->answered_ms == 0)
             field_print(text, sizeof text, "%s", why);
@@ -232,7 +245,7 @@ static void
 check_device(struct bench *b, const json_t *device)
 {
     const char *name = field_text(device, "name");
-    char source[PATH_MAX];
+    char source[PATH_MAX], advice[400];
     struct check c = {
         .lun = config_lun(b->p->config, name) ? name : NULL,
         .aspect = "device",
@@ -244,9 +257,11 @@ check_device(struct bench *b, const json_t *device)
         c.level = LEVEL_FAIL;
     } else if (field_true(device, "blocked")) {
         c.level = LEVEL_FAIL;
-        c.advice =
-            "VMs wait until a plugin serves their device. Check both "
-            "units: systemctl status detour-plugin@LUN detour-device@LUN";
+        field_print(advice, sizeof advice,
+                    "VMs wait until a plugin serves their device. Check both "
+                    "units: systemctl status detour-plugin@%s detour-device@%s",
+                    name, name);
+        c.advice = advice;
     } else if (!field_is(device, "state", DEVICE_SERVING)) {
         c.level = LEVEL_WARN;
         c.later = field_is(device, "state", DEVICE_UNATTENDED);

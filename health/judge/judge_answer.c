@@ -182,16 +182,18 @@ check_registration(struct bench *b, const char *lun, const json_t *status,
         .value = field_value(r, "state"),
     };
     const char *path = json_string_value(json_object_get(r, "keyless_path"));
-    char text[160];
+    char text[160], advice[200];
 
     field_print(text, sizeof text,
                 "the array refuses to register path %s, so the local paths "
                 "cannot be used",
                 path ? path : "");
-    if (path)
-        warn_of(&c, text,
+    field_print(advice, sizeof advice,
                 "Check the array's limit on registrations, or remove that "
-                "path: multipathd del path NAME");
+                "path: multipathd del path %s",
+                path ? path : "");
+    if (path)
+        warn_of(&c, text, advice);
     else if (field_is(r, "state", "fenced"))
         warn_of(&c, "this host was fenced, or a path lacks its key",
                 "It registers again when its paths work: detourctl paths");

@@ -151,7 +151,7 @@ check_setup(struct bench *b, const struct disk *d, const struct disks *ours)
 {
     struct check c = {.aspect = "vhost_setup", .level = LEVEL_WARN};
     const struct disk *other;
-    char text[TEXT_MAX];
+    char text[TEXT_MAX], advice[200];
 
     c.reason = text;
     if ((other = find(ours, d, overlaps))) {
@@ -166,7 +166,10 @@ check_setup(struct bench *b, const struct disk *d, const struct disks *ours)
                json_is_false(json_object_get(d->vhost, "keeper"))) {
         c.reason = "has no keeper, so a plugin restart during a migration can "
                    "lose data";
-        c.advice = "Start it: systemctl start detour-keeper@DISK";
+        field_print(advice, sizeof advice,
+                    "Start it: systemctl start detour-keeper@%s",
+                    field_text(d->source->answer, "client"));
+        c.advice = advice;
         c.later = true;
     } else if ((other = find(ours, d, shares_serial))) {
         field_print(text, sizeof text, "has the same serial number as %s",

@@ -69,7 +69,7 @@ compare(struct bench *b, const char *lun, const struct property *p,
     const struct config_host *self = b->p->config->self;
     json_auto_t *hosts = json_array();
     bool own_lags = p->lags(own, own);
-    char names[NAMES_TEXT_MAX], reason[NAMES_TEXT_MAX + 200];
+    char names[NAMES_TEXT_MAX], reason[NAMES_TEXT_MAX + 200], advice[400];
 
     JSON_EACH(peer, peers) {
         const json_t *view = json_object_get(peer, "view");
@@ -86,12 +86,13 @@ compare(struct bench *b, const char *lun, const struct property *p,
         return;
     field_print(reason, sizeof reason, "%s%s%s", p->before,
                 names_print(hosts, names), p->after);
+    names_mask(p->advice, "LUN", lun, advice, sizeof advice);
     bench_add(b, &(struct check){.lun = lun,
                                  .aspect = "view",
                                  .level = LEVEL_WARN,
                                  .value = json_string(p->name),
                                  .reason = reason,
-                                 .advice = p->advice,
+                                 .advice = advice,
                                  .later = true});
 }
 

@@ -140,10 +140,9 @@ void
 names_advise(const char *advice, const char *name, char *to, size_t room)
 {
     names_mask(advice, name, "", to, room);
-    field_print(to, room, "%s%s", advice,
-                strcmp(to, advice) != 0 && strlen(advice) < room
-                    ? " (likewise for the others)"
-                    : "");
+    field_print(
+        to, room, "%s%s", advice,
+        strcmp(to, advice) != 0 && strlen(advice) < room ? NAMES_LIKEWISE : "");
 }
 
 void

@@ -9,6 +9,9 @@
 /* Room for what names_print writes. */
 #define NAMES_TEXT_MAX 400
 
+/* Follows advice that was written for the first of several names. */
+#define NAMES_LIKEWISE " (likewise for the others)"
+
 /* names_add - insert name into an array that is kept in natural order (lun2
  * before lun10) and holds no name twice.
  *

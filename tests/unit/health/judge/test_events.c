@@ -164,6 +164,27 @@ test_no_path_is_good_while_all_are_down(void **state)
 }
 
 static void
+test_commands_have_the_names_that_are_known(void **state)
+{
+#define THROUGH_H2(peers)                                                      \
+    HUNG "'route': {'phase': 'redirected', 'peer': 'h2'}, 'peers': [{'host': " \
+         "'h2', 'state': 'ready'}" peers "]"
+    (void)state;
+    plugin_says("vm1", THROUGH_H2(", {'host': 'h3', 'state': 'ready'}"));
+    expect("hung", "detourctl redirect vm1 h3");
+    plugin_says("vm1", "'lun_status': {'verdict': {'state': 'good'}, "
+                       "'registration': {'keyless_path': 'sdc'}}");
+    expect("registration", "multipathd del path sdc");
+    plugin_says("vm1", READY);
+    picture_heard(heard("plugin-vm1-main", 0, PLUGIN), NULL, "dead", NOW_MS);
+    expect("process", "systemctl status detour-plugin@vm1");
+    picture_heard(heard("plugin-vm1-web", 0, PLUGIN), NULL, "dead", NOW_MS);
+    expect("process", "detour-plugin@vm1 (likewise for the others)");
+    heard("plugin-vm1-main", 0, PLUGIN);
+    expect("process", "systemctl status 'detour-*@web.service'");
+}
+
+static void
 test_a_lost_network_warns_but_a_lost_peer_does_not(void **state)
 {
 #define LINKS(first, down_s)                                                   \
@@ -241,6 +262,7 @@ main(void)
         TEST(test_luns_that_share_a_cause_keep_their_figures),
         TEST(test_a_path_that_does_not_work_is_named),
         TEST(test_no_path_is_good_while_all_are_down),
+        TEST(test_commands_have_the_names_that_are_known),
         TEST(test_a_lost_network_warns_but_a_lost_peer_does_not),
         TEST(test_the_array_is_blamed_only_if_another_host_suffers),
         TEST(test_a_peer_with_prompt_probes_and_frozen_vms_suffers_too),
