@@ -20,6 +20,7 @@ static const unsigned char page_bytes[] = {
 };
 static const char *const page_html = (const char *)page_bytes;
 
+#define TITLE_MARK "@TITLE@"
 #define MARK "@CONTENT@"
 /* Of more peers, only those that are not ready are listed. */
 #define PEERS_SHOWN 6
@@ -195,9 +196,9 @@ write_lines(FILE *f, const json_t *values, double most)
 static void
 milliseconds(FILE *f, double ms)
 {
-    if (ms < 100)
+    if (ms < 10)
         fprintf(f, "%.2g ms", ms);
-    else if (ms < 1000)
+    else if (ms < 999.5)
         fprintf(f, "%.0f ms", ms);
     else
         fprintf(f, "%.1f s", ms / 1000);
@@ -417,14 +418,30 @@ write_processes(FILE *f, const json_t *status, const json_t *history)
 
 /* ---- the page ---------------------------------------------------------- */
 
+static const json_t *
+own_status(const json_t *cluster)
+{
+    return json_object_get(field_find(json_object_get(cluster, "hosts"), "host",
+                                      field_text(cluster, "host")),
+                           "answer");
+}
+
+/* A narrow tab shows only the beginning. */
+static void
+write_title(FILE *f, const json_t *cluster)
+{
+    const char *level = markup_level(own_status(cluster));
+
+    markup(f, "%s %s: %s – %s – detour", markup_sign(level),
+           field_text(cluster, "host"), level, field_text(cluster, "cluster"));
+}
+
 static void
 write_content(FILE *f, const json_t *cluster, const json_t *history)
 {
-    const char *own = field_text(cluster, "host");
-    const json_t *status = json_object_get(
-        field_find(json_object_get(cluster, "hosts"), "host", own), "answer");
+    const json_t *status = own_status(cluster);
 
-    markup(f, "<header><h1>%s</h1>", own);
+    markup(f, "<header><h1>%s</h1>", field_text(cluster, "host"));
     markup_mark(f, markup_level(status), markup_level(status));
     markup(f, "<small>cluster %s, detour %s, as of %s</small></header>\n",
            field_text(cluster, "cluster"), field_text(status, "version"),
@@ -437,14 +454,25 @@ write_content(FILE *f, const json_t *cluster, const json_t *history)
     write_processes(f, status, history);
 }
 
+/* returns: what follows the mark */
+static const char *
+write_until(FILE *f, const char *html, const char *mark)
+{
+    const char *at = strstr(html, mark);
+
+    fwrite(html, 1, (size_t)(at - html), f);
+    return at + strlen(mark);
+}
+
 void
 page_write(FILE *f, const json_t *cluster, const json_t *history)
 {
-    const char *middle = strstr(page_html, MARK);
+    const char *rest = write_until(f, page_html, TITLE_MARK);
 
-    fwrite(page_html, 1, (size_t)(middle - page_html), f);
+    write_title(f, cluster);
+    rest = write_until(f, rest, MARK);
     write_content(f, cluster, history);
-    fputs(middle + strlen(MARK), f);
+    fputs(rest, f);
 }
 
 /* ---- the policy -------------------------------------------------------- */

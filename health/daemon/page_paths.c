@@ -143,7 +143,9 @@ page_paths_write(FILE *f, const json_t *status)
     }
     if (json_object_size(luns) == 0)
         return;
-    markup(f, "<h2>Paths of host %s</h2>\n<div class=\"paths\"><table>\n",
+    markup(f,
+           "<h2>Paths of host %s</h2>\n<div id=\"own-paths\" "
+           "class=\"paths\"><table>\n",
            field_text(status, "host"));
     for (enum condition c = 0; c < CONDITIONS; c++)
         write_luns(f, luns, c, &written);

@@ -103,20 +103,21 @@ field_span(FILE *f, double seconds, enum field_spacing spacing)
 {
     bool compact = spacing == FIELD_COMPACT;
     bool valid = seconds >= 0 && seconds <= 1e9;
-    unsigned long n = valid ? (unsigned long)seconds : 0;
+    unsigned long n = valid ? (unsigned long)(seconds + 0.5) : 0;
+    unsigned long minutes = (n + 30) / 60, hours = (n + 1800) / 3600;
 
     if (!valid)
         fputs("-", f);
-    else if (n < 10)
+    else if (seconds < 9.95)
         fprintf(f, compact ? "%.1fs" : "%.1f s", seconds);
     else if (n < 60)
         fprintf(f, compact ? "%lus" : "%lu s", n);
     else if (n < 3600)
         fprintf(f, compact ? "%lum%02lus" : "%lu min %02lu s", n / 60, n % 60);
-    else if (n < 86400)
-        fprintf(f, compact ? "%luh%02lum" : "%lu h %02lu min", n / 3600,
-                n / 60 % 60);
+    else if (minutes / 60 < 24)
+        fprintf(f, compact ? "%luh%02lum" : "%lu h %02lu min", minutes / 60,
+                minutes % 60);
     else
-        fprintf(f, compact ? "%lud%02luh" : "%lu d %02lu h", n / 86400,
-                n / 3600 % 24);
+        fprintf(f, compact ? "%lud%02luh" : "%lu d %02lu h", hours / 24,
+                hours % 24);
 }

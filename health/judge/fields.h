@@ -99,7 +99,7 @@ enum field_spacing {
     FIELD_SPACED,  /* "0.4 s", "3 min 05 s", "2 h 05 min" */
 };
 
-/* field_span - print a duration; "-" if it is negative or absurd. */
+/* field_span - print a duration, rounded; "-" if it is negative or absurd. */
 void field_span(FILE *f, double seconds, enum field_spacing spacing);
 
 /* field_fill - text, with what put writes of a field for its name in braces:

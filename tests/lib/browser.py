@@ -9,6 +9,8 @@
   script on|off     whether pages may run any
   wait MS EXPR      until the JavaScript expression is true
   value EXPR        of a JavaScript expression, as JSON
+  key Tab           press that key
+  click X Y         with the mouse, in the window
   shot FILE         the whole page as PNG
   errors            what the console complained of since the last open, as JSON
 """
@@ -119,6 +121,16 @@ class Browser:
         self.call("Emulation.setDeviceMetricsOverride", width=width,
                   height=height, deviceScaleFactor=1, mobile=width < 600)
 
+    def key(self, name):
+        for kind in ("rawKeyDown", "keyUp"):
+            self.call("Input.dispatchKeyEvent", type=kind, key=name, code=name,
+                      windowsVirtualKeyCode={"Tab": 9}[name])
+
+    def click(self, x, y):
+        for kind in ("mousePressed", "mouseReleased"):
+            self.call("Input.dispatchMouseEvent", type=kind, x=x, y=y,
+                      button="left", clickCount=1)
+
     def shot(self, name):
         data = self.call("Page.captureScreenshot",
                          captureBeyondViewport=True)["data"]
@@ -139,6 +151,10 @@ class Browser:
             return self.wait(int(ms), expression)
         if command == "value":
             return self.value(rest)
+        if command == "key":
+            return self.key(rest)
+        if command == "click":
+            return self.click(*map(float, rest.split()))
         if command == "shot":
             return self.shot(rest)
         if command == "errors":

@@ -118,6 +118,34 @@ test_page_curves_have_gaps(void **state)
     free(page);
 }
 
+static void
+test_page_durations_are_rounded(void **state)
+{
+    static const struct {
+        double s;
+        const char *text;
+    } spans[] = {
+        {9.94, "9.9 s"},      {9.96, "10 s"},         {29.9, "30 s"},
+        {59.6, "1 min 00 s"}, {3599.6, "1 h 00 min"}, {3659, "1 h 01 min"},
+        {86399, "1 d 00 h"},
+    };
+    struct picture_source *s = heard("plugin-vm1-a", 0, PLUGIN);
+    char text[40], *page;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof spans / sizeof spans[0]; i++) {
+        FILE *f = fmemopen(text, sizeof text, "w");
+
+        field_span(f, spans[i].s, FIELD_SPACED);
+        fclose(f);
+        assert_string_equal(text, spans[i].text);
+    }
+    history_add(&s->probe_us, 99700, NOW_MS);
+    page = render_page();
+    expect(page, "probe latency: 100 ms", 1);
+    free(page);
+}
+
 /* 10 hosts with 20 LUNs; h7 has lost all of them and h3 one. */
 static void
 test_page_matrix_is_folded_with_faults_first(void **state)
@@ -317,6 +345,7 @@ main(void)
         TEST(test_page_texts_are_escaped),
         TEST(test_page_says_nothing_of_a_silent_process),
         TEST(test_page_curves_have_gaps),
+        TEST(test_page_durations_are_rounded),
         TEST(test_page_matrix_is_folded_with_faults_first),
         TEST(test_page_policy_names_hashes),
         TEST(test_metrics_samples),
