@@ -15,6 +15,7 @@
 #include "health/judge/names.h"
 #include "health/judge/paths.h"
 
+/* ccache:disable, because ccache 4.7 overlooks a change of an embedded file. */
 static const unsigned char page_bytes[] = {
 #embed "page.html" suffix(, 0)
 };
