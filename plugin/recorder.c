@@ -2,7 +2,8 @@
 /* The recorder's thread.  Nobody waits for it, so it may wait for the disk.
  *
  * A successor cannot see how long requests have waited in the kernel or in QEMU.
- * So the thread also stamps a file in rundir each second. */
+ * So the thread also stamps a file in rundir each second.  A boot clears rundir, so
+ * the present incident is kept in statedir as well. */
 #include "plugin/recorder.h"
 
 #include <fcntl.h>
@@ -22,6 +23,10 @@
 #include "plugin/incident/incident.h"
 #include "plugin/incident/stalls.h"
 
+/* The present incident is stored when it begins, and again whenever its age has
+ * doubled, so that many LUNs do not keep the disk busy. */
+#define STORE_PAUSE_MS 5000
+
 struct stamp {
     uint64_t ran_ms; /* clock_real_ms; earlier by the wait of a request */
     struct incident incident;
@@ -30,7 +35,8 @@ struct stamp {
 /* fixed after recorder_init */
 static const struct parameters *parameters;
 static const char *socket_path;
-static char *stamp_path;
+static char *stamp_path, *ongoing_path;
+static bool inherited;  /* a predecessor's incident goes on */
 static char *file_path; /* NULL: out of memory, so nothing is recorded */
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -61,31 +67,45 @@ duration_s(const struct incident *i)
     return (double)(until_ms - i->began_ms) / 1000;
 }
 
+static json_t *
+record_of(const struct incident *i)
+{
+    char text[640];
+
+    snprintf(
+        text, sizeof text,
+        "%s; peer %s; fenced %s; longest wait %.2f s; lasted %s%.1f s%s%s%s",
+        i->cause, i->peers[0] ? i->peers : "none",
+        i->fenced[0] ? i->fenced : "none", (double)i->wait_ms / 1000,
+        i->ended_ms ? "" : "at least ", duration_s(i),
+        i->ended_ms ? "" : ", until the plugin stopped",
+        i->reason[0] ? "; waited for " : "", i->reason);
+    return json_pack(
+        "{sf so ss ss ss so so so so sI sf so}", "time", wall_s(i->began_ms),
+        "process",
+        json_sprintf("plugin-%s-%s", parameters->lun_name, parameters->client),
+        "lun", parameters->lun_name, "what", "incident", "state",
+        i->ended_ms ? "ended" : "interrupted", "reason", report_text(text),
+        "cause", report_text(i->cause), "peers", report_text(i->peers),
+        "fenced", report_text(i->fenced), "longest_wait_ms",
+        (json_int_t)i->wait_ms, "duration_s", duration_s(i), "wait",
+        report_text(i->reason));
+}
+
 /* Logs it, and returns its record. */
 static json_t *
 report(const struct incident *i)
 {
-    double began_s = wall_s(i->began_ms), lasted_s = duration_s(i);
-    char start[32] = "", text[640];
+    json_t *record = record_of(i);
+    const char *text = json_string_value(json_object_get(record, "reason"));
+    char start[32] = "";
     struct tm tm;
 
-    if (gmtime_r(&(time_t){(time_t)began_s}, &tm))
+    if (gmtime_r(&(time_t){(time_t)wall_s(i->began_ms)}, &tm))
         strftime(start, sizeof start, "%FT%TZ", &tm);
-    snprintf(text, sizeof text,
-             "%s; peer %s; fenced %s; longest wait %.2f s; lasted %.1f s%s%s%s",
-             i->cause, i->peers[0] ? i->peers : "none",
-             i->fenced[0] ? i->fenced : "none", (double)i->wait_ms / 1000,
-             lasted_s, i->ended_ms ? "" : ", until the plugin stopped",
-             i->reason[0] ? "; waited for " : "", i->reason);
-    log_info("lun %s: incident at %s: %s", parameters->lun_name, start, text);
-    return json_pack(
-        "{sf so ss ss ss so so so so sI sf so}", "time", began_s, "process",
-        json_sprintf("plugin-%s-%s", parameters->lun_name, parameters->client),
-        "lun", parameters->lun_name, "what", "incident", "state", "ended",
-        "reason", report_text(text), "cause", report_text(i->cause), "peers",
-        report_text(i->peers), "fenced", report_text(i->fenced),
-        "longest_wait_ms", (json_int_t)i->wait_ms, "duration_s", lasted_s,
-        "wait", report_text(i->reason));
+    log_info("lun %s: incident at %s: %s", parameters->lun_name, start,
+             text ? text : i->cause);
+    return record;
 }
 
 /* returns: the record of an incident that has just ended, or NULL */
@@ -131,23 +151,66 @@ remember(json_t *record)
     last = record;
 }
 
+/* Of a predecessor that has stopped during an incident, or whose host has. */
+static void
+adopt_interrupted(void)
+{
+    json_auto_t *left = incident_file_read(ongoing_path);
+    json_t *record = json_array_get(left, 0);
+
+    if (record && !inherited && incident_file_add(file_path, record) == 0)
+        unlink(ongoing_path);
+}
+
+/* A failure is logged when the incident ends.
+ *
+ * returns: when to call it again */
+static uint64_t
+store_present(void)
+{
+    struct incident i = LOCKED(&last_lock, present);
+    uint64_t now_ms = clock_real_ms();
+    json_auto_t *records = nullptr;
+
+    if (!i.began_ms)
+        return 0;
+    i.ended_ms = 0;
+    records = json_pack("[o]", record_of(&i));
+    if (records)
+        incident_file_write(ongoing_path, records);
+    return now_ms + MAX(now_ms - i.began_ms, STORE_PAUSE_MS);
+}
+
+static void
+store_ended(json_t *record)
+{
+    int e = incident_file_add(file_path, record);
+
+    if (e < 0)
+        log_warning("%s: %s: the incident is only in the log", file_path,
+                    strerror(-e));
+    unlink(ongoing_path);
+    remember(json_deep_copy(record));
+}
+
 static void *
 run(void *unused)
 {
-    json_t *earlier = incident_file_read(file_path);
+    uint64_t store_ms = 0;
+    json_t *earlier;
 
+    adopt_interrupted();
+    earlier = incident_file_read(file_path);
     LOCKED(&last_lock, history = earlier);
     for (;; sleep(1)) {
         json_auto_t *record = LOCKED(&lock, running ? look_locked() : NULL);
-        int e;
 
-        if (!record)
-            continue;
-        e = incident_file_add(file_path, record);
-        if (e < 0)
-            log_warning("%s: %s: the incident is only in the log", file_path,
-                        strerror(-e));
-        remember(json_deep_copy(record));
+        if (record) {
+            store_ended(record);
+            store_ms = 0;
+        } else if (clock_real_ms() >= store_ms) {
+            store_ms = store_present();
+        }
     }
     return unused;
 }
@@ -162,6 +225,8 @@ recorder_init(const struct parameters *p, const char *control_path)
     socket_path = control_path;
     if (asprintf(&stamp_path, "%s/plugin-%s-%s.stamp", p->config->rundir,
                  p->lun_name, p->client) < 0 ||
+        asprintf(&ongoing_path, "%s/" INCIDENT_FILE_ONGOING,
+                 p->config->statedir, p->lun_name, p->client) < 0 ||
         asprintf(&file_path, "%s/" INCIDENT_FILE, p->config->statedir,
                  p->lun_name, p->client) < 0) {
         file_path = NULL;
@@ -169,9 +234,11 @@ recorder_init(const struct parameters *p, const char *control_path)
     }
     fd = shared_open(stamp_path, O_RDONLY, 0);
     if (fd >= 0 && read(fd, &s, sizeof s) == sizeof s &&
-        s.ran_ms <= clock_real_ms())
+        s.ran_ms <= clock_real_ms()) {
+        inherited = s.incident.began_ms != 0;
         incident_inherit(&s.incident, s.ran_ms,
                          restarts_has_crashed(control_path));
+    }
 }
 
 void
@@ -207,16 +274,18 @@ incidents_locked(void)
     json_array_foreach(history, i, record) {
         double began_s, lasted_s;
         json_int_t wait_ms;
-        const char *cause;
+        const char *cause, *state = "";
 
-        if (json_unpack(record, "{sF sF sI ss}", "time", &began_s, "duration_s",
-                        &lasted_s, "longest_wait_ms", &wait_ms, "cause",
-                        &cause) == 0 &&
+        if (json_unpack(record, "{sF sF sI ss s?s}", "time", &began_s,
+                        "duration_s", &lasted_s, "longest_wait_ms", &wait_ms,
+                        "cause", &cause, "state", &state) == 0 &&
             began_s + lasted_s > now_s - INCIDENT_SHOWN_S)
-            json_array_append_new(all, json_pack("{sf sf sI ss}", "time",
-                                                 began_s, "duration_s",
-                                                 lasted_s, "longest_wait_ms",
-                                                 wait_ms, "cause", cause));
+            json_array_append_new(
+                all, json_pack("{sf sf sI ss so*}", "time", began_s,
+                               "duration_s", lasted_s, "longest_wait_ms",
+                               wait_ms, "cause", cause, "interrupted",
+                               strcmp(state, "interrupted") == 0 ? json_true()
+                                                                 : nullptr));
     }
     if (present.began_ms)
         json_array_append_new(

@@ -18,18 +18,24 @@ incident_file_read(const char *path)
 }
 
 int
+incident_file_write(const char *path, const json_t *all)
+{
+    struct draft d;
+    int e = draft_begin(&d, path, 0600);
+
+    if (e == 0 && json_dumpfd(all, d.fd, JSON_COMPACT) < 0)
+        e = errno ? -errno : -EIO;
+    return draft_end(&d, e, DRAFT_SYNC);
+}
+
+int
 incident_file_add(const char *path, json_t *incident)
 {
     json_auto_t *all = incident_file_read(path);
-    struct draft d;
-    int e;
 
     if (json_array_append(all, incident) < 0)
         return -ENOMEM;
     while (json_array_size(all) > INCIDENT_FILE_KEEP)
         json_array_remove(all, 0);
-    e = draft_begin(&d, path, 0600);
-    if (e == 0 && json_dumpfd(all, d.fd, JSON_COMPACT) < 0)
-        e = errno ? -errno : -EIO;
-    return draft_end(&d, e, DRAFT_SYNC);
+    return incident_file_write(path, all);
 }

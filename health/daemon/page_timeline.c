@@ -34,7 +34,7 @@ is_shown(const json_t *incident, size_t i, double now_s)
 }
 
 static void
-describe(FILE *f, const json_t *incident)
+describe(FILE *f, const json_t *host, const json_t *incident)
 {
     time_t began = (time_t)field_number(incident, "time", 0);
     char text[32] = "";
@@ -46,13 +46,14 @@ describe(FILE *f, const json_t *incident)
            field_text(incident, "about"), field_text(incident, "cause"));
     field_span(f, field_number(incident, "longest_wait_ms", 0) / 1000,
                FIELD_SPACED);
-    fputs(field_true(incident, "ongoing") ? "; ongoing for " : "; lasted ", f);
+    fprintf(f, "; %s ",
+            incidents_lasted(incident, field_true(host, "answers")));
     field_span(f, field_number(incident, "duration_s", 0), FIELD_SPACED);
 }
 
 /* The height repeats the colour: the longer VMs have waited, the taller. */
 static void
-write_bar(FILE *f, const json_t *incident, double now_s)
+write_bar(FILE *f, const json_t *host, const json_t *incident, double now_s)
 {
     const char *level = markup_level(incident);
     double age_s = now_s - field_number(incident, "time", 0);
@@ -69,20 +70,20 @@ write_bar(FILE *f, const json_t *incident, double now_s)
             "<rect class=\"wait-%s\" x=\"%.2f%%\" width=\"%.2f%%\" y=\"%d%%\" "
             "height=\"%d%%\"><title>",
             level, left, right - left, 100 - height, height);
-    describe(f, incident);
+    describe(f, host, incident);
     fputs("</title></rect>", f);
 }
 
 static void
-write_line(FILE *f, const json_t *incidents, double now_s)
+write_line(FILE *f, const json_t *host, double now_s)
 {
     fputs("<svg role=\"img\" aria-label=\"incidents of the last day\">", f);
     for (int percent = 25; percent < 100; percent += 25)
         fprintf(f, "<line x1=\"%d%%\" x2=\"%d%%\" y2=\"100%%\"/>", percent,
                 percent);
-    JSON_EACH(incident, incidents)
+    JSON_EACH(incident, incidents_of(host))
         if (is_shown(incident, incident_i, now_s))
-            write_bar(f, incident, now_s);
+            write_bar(f, host, incident, now_s);
     fputs("</svg>", f);
 }
 
@@ -112,13 +113,13 @@ write_host(FILE *f, const json_t *host, double now_s)
     else
         fprintf(f, "%zu&nbsp;incident%s", n, n == 1 ? "" : "s");
     fputs("</small></span>", f);
-    write_line(f, incidents, now_s);
+    write_line(f, host, now_s);
     fputs("</summary><ul>\n", f);
     for (size_t i = json_array_size(incidents); i-- > 0;) {
         if (!is_shown(json_array_get(incidents, i), i, now_s))
             continue;
         fputs("<li>", f);
-        describe(f, json_array_get(incidents, i));
+        describe(f, host, json_array_get(incidents, i));
         fputs("</li>\n", f);
     }
     fputs("</ul></details>\n", f);

@@ -18,7 +18,7 @@ struct entry {
     double began_s, ended_s, wait_ms;
     const char *cause, *about;
     size_t process;
-    bool ongoing, is_proxy;
+    bool ongoing, interrupted, is_proxy;
 };
 
 struct entries {
@@ -27,10 +27,11 @@ struct entries {
 };
 
 static void
-add_plugin(struct entries *e, const json_t *answer, size_t process)
+add_plugin(struct entries *e, const json_t *answer, size_t process, bool silent)
 {
     JSON_EACH(one, json_object_get(answer, "incidents")) {
         double began_s = field_number(one, "time", 0);
+        bool ongoing = field_true(one, "ongoing");
 
         e->all[e->n++] = (struct entry){
             .began_s = began_s,
@@ -39,7 +40,9 @@ add_plugin(struct entries *e, const json_t *answer, size_t process)
             .cause = field_text(one, "cause"),
             .about = field_text(answer, "lun"),
             .process = process,
-            .ongoing = field_true(one, "ongoing"),
+            .ongoing = ongoing && !silent,
+            .interrupted =
+                field_true(one, "interrupted") || (ongoing && silent),
         };
     }
 }
@@ -89,20 +92,22 @@ join(const struct entry *first, size_t n)
     json_auto_t *luns = json_array();
     double ended_s = first->began_s;
     char about[NAMES_TEXT_MAX];
-    bool ongoing = false;
+    bool ongoing = false, interrupted = false;
 
     for (const struct entry *e = first; e < first + n; e++) {
         if (e->wait_ms > worst->wait_ms)
             worst = e;
         ended_s = MAX(ended_s, e->ended_s);
         ongoing |= e->ongoing;
+        interrupted |= e->interrupted;
         names_add(luns, e->about);
     }
-    return json_pack("{s:f, s:f, s:f, s:s, s:s, s:b, s:s}", "time",
+    return json_pack("{s:f, s:f, s:f, s:s, s:s, s:b, s:o*, s:s}", "time",
                      first->began_s, "duration_s", ended_s - first->began_s,
                      "longest_wait_ms", worst->wait_ms, "status",
                      level_name(stall_level(worst->wait_ms)), "cause",
-                     worst->cause, "ongoing", ongoing, "about",
+                     worst->cause, "ongoing", ongoing, "interrupted",
+                     interrupted ? json_true() : nullptr, "about",
                      names_count(luns, "LUNs", about));
 }
 
@@ -141,7 +146,9 @@ incidents(const struct picture *p, const char *lun, const struct moment *now)
         if (field_is(answer, "process", "proxy"))
             add_proxy(&e, answer, now);
         else if (!lun || field_is(answer, "lun", lun))
-            add_plugin(&e, answer, i);
+            add_plugin(
+                &e, answer, i,
+                picture_silent(&p->processes[i], PICTURE_SILENT_MS, now->ms));
     }
     qsort(e.all, e.n, sizeof *e.all, by_time);
     all = json_array();
@@ -154,4 +161,16 @@ incidents(const struct picture *p, const char *lun, const struct moment *now)
     }
     free(e.all);
     return all;
+}
+
+const char *
+incidents_lasted(const json_t *incident, bool host_answers)
+{
+    bool ongoing = field_true(incident, "ongoing");
+
+    if (ongoing && host_answers)
+        return "ongoing for";
+    if (ongoing || field_true(incident, "interrupted"))
+        return "lasted at least";
+    return "lasted";
 }

@@ -15,10 +15,14 @@
  * returns: a new array of
  *            {"time": seconds since 1970, "duration_s", "longest_wait_ms",
  *             "status": the stall_level of that wait, "cause", "ongoing",
+ *             "interrupted": true if its end is not known,
  *             "about": "vm1", "40 LUNs" or "proxy"}
  * errors:  NULL: out of memory
  */
 json_t *incidents(const struct picture *p, const char *lun,
                   const struct moment *now);
+
+/* incidents_lasted - the words before the duration of one of them. */
+const char *incidents_lasted(const json_t *incident, bool host_answers);
 
 #endif
