@@ -6,6 +6,7 @@ import re
 import select
 import signal
 import sys
+import termios
 import time
 import urllib.request
 from collections.abc import Callable
@@ -63,6 +64,13 @@ class Terminal:
         text = self.type(line)
         check(name, re.search(pattern, text), text)
 
+    def interrupts(self, line: str) -> None:
+        os.write(self.fd, line.encode() + b"\r")
+        eventually(lambda: termios.tcgetattr(self.fd)[6][termios.VINTR] != b"\x03")
+        os.write(self.fd, b"\x03")
+        text = self.read()
+        check(f"Ctrl-C ends only {line}", text.endswith("play> "), text)
+
     def reaches(self, name: str, line: str, routes: str) -> None:
         """On a busy machine the prompt can return before the route has changed."""
         texts = [self.type(line)]
@@ -107,10 +115,22 @@ t.reaches("a host without paths is redirected", "cut a path", r"a: through [bc],
 t.expect("the fault's pause is shown", "pauses", r"cut a path +(?!0\.0)\d+\.\d\d s")
 t.expect("detourctl runs on that host", "a detourctl status", "All paths down")
 check("another host's page shows it", eventually(lambda: "All paths down" in fetch(t.pages[2])), fetch(t.pages[2]))
-t.expect("init is kept from this machine", "a detourctl init", "left out")
+for command in "init", "check", "--json accept x":
+    t.expect(f"{command} is kept from this machine", f"a detourctl {command}", "left out")
+t.interrupts("wait 9999")
+t.interrupts("a detourctl events --follow")
 t.type("cut a network 1")
 t.reaches("it survives a network and a peer", "cut b power", r"a: through c, b: off, c: local")
+t.type("cut c path")
+t.expect("the hosts that respond suspect the array", "a detourctl status", r"every host that responds \(b does not\)")
+t.expect("the end of a freeze shows its length", "restore c", r"longest pause: a [1-9]\d+\.\d\d s")
+t.type("cut a power")
 t.reaches("all hosts return", "restore", r"a: local, b: local, c: local")
+t.expect("an incident outlasts a power cut", "a detourctl events", r"incident: interrupted: .*lasted at least")
+t.type("lose a path 1")
+check("a path that completes nothing is shown so",
+      eventually(lambda: re.search(r"3260 \S*stalled", t.type("a detourctl paths"))))
+t.type("restore")
 t.reaches("links that lose commands cause a failover", "lose b path", r".*b: through [ac], .*")
 t.expect("the data is verified at the end", "quit", "play: ok, 0 errors, 0 mismatches")
 check("make succeeds", os.waitpid(t.pid, 0)[1] == 0)

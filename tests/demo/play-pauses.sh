@@ -85,15 +85,26 @@ event_begin() {
 pause_text() {
     local ms=${PAUSE_MS[$*]-}
     [[ $ms ]] || { echo - && return; }
+    ms=$((ms + 5))
     printf '%d.%02d s\n' $((ms / 1000)) $((ms % 1000 / 10))
 }
 
+# is_interrupted - has the user pressed Ctrl-C?  Nothing else arrives during a command.
+is_interrupted() {
+    read -t 0 -u 3
+}
+
 # event_watch SECONDS [CONDITION] - shows the changes of route for that long, and further until
-# all I/O flows and the condition holds.  Then prints the pauses of the latest event.
+# all I/O flows and the condition holds.  Then prints the pauses of the latest event, or those
+# that had begun before it and were longer.
 event_watch() {
-    local h begin ms=0 shown line=''
+    local h begin ms=0 shown line='' event
+    local -A earlier
     begin=$(now_ms) shown=$(routes_text)
-    while :; do
+    for h in "${LAB_HOSTS[@]}"; do
+        [[ ${FLOWS[$h]-} != 0 ]] || earlier[$h]=${CAUSE[$h]}
+    done
+    until is_interrupted; do
         nap 100
         routes_read
         loads_read
@@ -110,7 +121,9 @@ event_watch() {
         if [[ ${FLOWS[$h]-} == 0 ]]; then
             line+="$h $(pause_text "${CAUSE[$h]}" "$h") and still waiting, "
         else
-            line+="$h $(pause_text ${#EVENTS[@]} "$h"), "
+            event=${#EVENTS[@]}
+            ((${PAUSE_MS["${earlier[$h]-} $h"]-0} <= ${PAUSE_MS["$event $h"]-0})) || event=${earlier[$h]}
+            line+="$h $(pause_text "$event" "$h"), "
         fi
     done
     echo "longest pause: ${line%, }; $ERRORS errors, $MISMATCHES mismatches"
