@@ -134,10 +134,21 @@ booted_path(const struct share *s, char path[PATH_MAX])
              s->config->name);
 }
 
+/* A failure is safe.  Without the file, the next proxy takes the peers that serve
+ * this host then for carriers from before the boot.  detourctl gone may then wait
+ * for such a peer, or have it fenced, without need. */
+static void
+mark_booted(const struct share *s)
+{
+    char path[PATH_MAX];
+
+    booted_path(s, path);
+    (void)mknod(path, S_IFREG | 0600, 0);
+}
+
 void
 share_carried_follow_locked(struct share *s)
 {
-    char path[PATH_MAX];
     uint64_t named;
 
     if (!s->carried.unfenced)
@@ -146,9 +157,8 @@ share_carried_follow_locked(struct share *s)
     named = peers_in_state_files(s);
     pthread_mutex_lock(&s->lock);
     s->carried.unfenced &= named;
-    booted_path(s, path);
     if (!s->carried.unfenced)
-        (void)mknod(path, S_IFREG | 0600, 0);
+        mark_booted(s);
 }
 
 /* returns: NULL if there are none */
@@ -187,7 +197,7 @@ share_carried_init(struct share *s)
     if (access(path, F_OK) < 0)
         s->carried.carriers = s->carried.unfenced = peers_in_state_files(s);
     if (!s->carried.carriers)
-        (void)mknod(path, S_IFREG | 0600, 0);
+        mark_booted(s);
 }
 
 json_t *
