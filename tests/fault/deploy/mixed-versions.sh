@@ -7,7 +7,8 @@
 # newer one, whether it hangs on the host's own path or on a peer's.
 # Timeline: a runs one version, b and c the other.  a's write is held and a loses
 # its paths; it fails back; a is redirected to b, its write is held there and b
-# freezes.  Then the versions change places, on the same state directories.
+# freezes.  a dies with a write held on b's path, and detourctl gone of each version
+# must wait for that write.  Then the versions change places, on the same state directories.
 
 # shellcheck source=tests/lib/ghost.sh
 . "$(dirname "$0")/../../lib/ghost.sh"
@@ -39,6 +40,34 @@ on_peers_path() {
     content a 0
 }
 
+# gone_says BUILD STATUS REGEX ARGUMENTS... - that version's detourctl gone on c.
+gone_says() {
+    local said rc
+    said=$(BUILD=$1 ask_gone c "${@:4}" 2>&1)
+    rc=$?
+    echo "exit status $rc: $said"
+    ((rc == $2)) && grep -Eq -- "$3" <<<"$said"
+}
+
+# after_a_death NAME BUILD... - a's plugin dies while b carries its write.
+after_a_death() {
+    local build holds='peer b, lun disk: not clear: .*(session of a is open|writes of a)'
+    { vm_open a && redirect a b; } || lab_failed "a is not redirected: $GHOST_WHY"
+    hold_write last medium b max=1
+    vm a write last 0 O
+    check "$1: a's last write is held on b's path" caught last
+    kill_plugin a
+    for build in "${@:2}"; do
+        check "$1: gone waits for it ($build)" gone_says "$build" 1 "$holds" a
+        check "$1: so does --any ($build)" gone_says "$build" 1 "$holds" --any
+    done
+    release_all
+    for build in "${@:2}"; do
+        check "$1: then all is clear ($build)" \
+            gone_says "$build" 0 '^all clear' a --strict --wait 60s
+    done
+}
+
 # mixed NAME CLIENT-BUILD PEER-BUILD
 mixed() {
     ghost_kill
@@ -48,6 +77,7 @@ mixed() {
     expect_clean "$1, held on its own path" on_own_path
     expect_clean "$1, held on a peer's path" on_peers_path
     check "$1: it fails back" calm
+    after_a_death "$1" "$2" "$3"
 }
 
 GHOST_ROUNDS=1
