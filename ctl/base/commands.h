@@ -10,6 +10,7 @@
 int ctl_show_status(struct ctl *c);
 int ctl_show_paths(struct ctl *c);
 int ctl_show_peers(struct ctl *c);
+int ctl_show_queues(struct ctl *c);
 int ctl_show_watch(struct ctl *c);
 int ctl_show_cluster(struct ctl *c);
 int ctl_show_events(struct ctl *c);

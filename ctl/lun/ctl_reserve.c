@@ -132,13 +132,31 @@ reserve(struct task *t)
     return CTL_AS_WANTED;
 }
 
+/* Hosts that have just reloaded may still be registering. */
+static int
+wait_for_keys(struct task *t)
+{
+    int err = 0;
+
+    for (unsigned left_s = t->ctl->wait_s; !err && left_s > 0; left_s--) {
+        if (!t->reserved || !reserve_rule_missing(&t->opt, &t->keys) ||
+            !ctl_pause(1))
+            break;
+        t->end_ms = clock_ms() + LUN_MS;
+        err = ctl_reserve_look(t->lun, &t->reserved, &t->keys, t->end_ms);
+    }
+    return err;
+}
+
 /* CLEAR removes the keys as well; running processes register again. */
 static int
 unreserve(struct task *t)
 {
+    int err = wait_for_keys(t);
     uint32_t missing = reserve_rule_missing(&t->opt, &t->keys);
-    int err = 0;
 
+    if (err)
+        return fail(t->ctl, err);
     /* A fenced host registers again only when its abandoned writes have ended.
      * Until then nothing but the reservation keeps them off the LUN. */
     if (t->reserved && missing) {

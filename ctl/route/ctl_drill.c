@@ -213,7 +213,8 @@ has_moved(const struct drill *d)
     return text_format("the failover took more than %d s", FAILOVER_S);
 }
 
-/* A session that broke and was opened again counts as a failure too. */
+/* A session that broke and was opened again counts as a failure too.  "drill" is
+ * the fixed word that a plugin gives as the reason for a drill's route. */
 static char *
 peer_serves(const struct drill *d)
 {

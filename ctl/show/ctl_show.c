@@ -187,6 +187,32 @@ ctl_show_peers(struct ctl *c)
     return run_part(c, CTL_PEERS);
 }
 
+static void
+print_queue(const struct ctl *c, const struct ctl_call *call)
+{
+    json_int_t pid, oldest_ms, answered;
+
+    if (json_unpack(call->reply, "{s:I, s:{s:I, s:I}}", "pid", &pid, "queue",
+                    "oldest_ms", &oldest_ms, "answered", &answered) == 0)
+        printf("%lld %lld %lld %s\n", pid, oldest_ms, answered,
+               basename(call->socket_path));
+    else
+        ctl_fail(c, "%s: %s", basename(call->socket_path),
+                 call->status == 200 ? CTL_INVALID : call->error);
+}
+
+int
+ctl_show_queues(struct ctl *c)
+{
+    if (ctl_gather(c, true, false) < 0)
+        return CTL_CANNOT;
+    if (c->n == 0)
+        return ctl_none_found(c, "plugin");
+    for (size_t i = 0; i < c->n; i++)
+        print_queue(c, &c->calls[i]);
+    return ctl_conclude(c);
+}
+
 int
 ctl_show_watch(struct ctl *c)
 {

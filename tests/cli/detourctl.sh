@@ -377,6 +377,19 @@ ok "and whom the host carries, in its first line" \
     grep -q 'carrying the I/O of h2\.$' <(head -n 1 "$dir/out")
 plugin vm1 a local good
 
+# ---- queues -----------------------------------------------------------------
+
+ask --client a queues vm1
+ok "a plugin that omits its counts has no line" test ! -s "$dir/out"
+ok "and is reported" complains 'plugin-vm1-a.sock: .*not valid'
+jq '.pid = 4711 | .queue += {oldest_ms: 12, answered: 5000000000}' \
+    "$dir/plugin-vm1-a/status.json" >"$dir/new"
+mv "$dir/new" "$dir/plugin-vm1-a/status.json"
+ask --client a queues vm1
+ok "queues prints the PID, the oldest age and the count" \
+    test "$status $(<"$dir/out")" = "0 4711 12 5000000000 plugin-vm1-a.sock"
+plugin vm1 a local good
+
 # ---- settled ----------------------------------------------------------------
 
 ask settled vm1 --wait 1s

@@ -182,17 +182,9 @@ sub stop_reserving {
     }
 }
 
-# The reloaded services may still be registering.  No other failure is repeated, because
-# each attempt would remove all keys again.
+# The reloaded services may still be registering.
 sub unreserve {
-    my ($lun) = @_;
-    my ($status, $error);
-
-    wait_until($WAIT_S, sub {
-        ($status, undef, $error) = attempt(qw(detourctl unreserve), $lun);
-        die "$error\n" if $status && $error =~ /hosts have no key/;
-    });
-    die "detourctl unreserve failed: $error\n" if $status;
+    run('detourctl unreserve failed', qw(detourctl unreserve), $_[0], '--wait', $WAIT_S);
 }
 
 sub settle {

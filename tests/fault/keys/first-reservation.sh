@@ -165,9 +165,12 @@ done
 cp "$LAB_DIR/a/detour.conf" "$LAB_DIR/saved"
 printf '[host d]\nnumber = 4\naddress = %s\n' "$(address h4 net1)" >>"$LAB_DIR/a/detour.conf"
 check "unreserve refuses while a host has no key" exits a 1 unreserve disk
+began=$SECONDS
+check "also after --wait" exits a 1 unreserve disk --wait 3s
+check "which it spends waiting for that key" test $((SECONDS - began)) -ge 3
 check "and changes nothing" reserved
 cp "$LAB_DIR/saved" "$LAB_DIR/a/detour.conf"
-check "unreserve removes the reservation while detour runs" exits a 0 unreserve disk
+check "unreserve removes the reservation while detour runs" exits a 0 unreserve disk --wait 1m
 check "a host writes without detour" direct_write
 
 # ---- reserve = manual ---------------------------------------------------------------
