@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Parser of the iscsi:// device string. */
+/* Parser of the iscsi:// device string.  Its messages do not quote the string,
+ * where other programs accept a CHAP secret. */
 #include "common/iscsi_url.h"
 
 #include <arpa/inet.h>
@@ -98,9 +99,9 @@ parse_portals(const char *s, size_t len, struct iscsi_url_parts *parts,
                         ISCSI_URL_PORTALS_MAX);
         if (iscsi_url_portal(s, n, portal) < 0)
             return fail(err, errlen,
-                        "portal '%.*s' is not ADDRESS[:PORT] or "
+                        "portal %zu is not ADDRESS[:PORT] or "
                         "[ADDRESS]:PORT with an IP address",
-                        (int)n, s);
+                        parts->nportals + 1);
         for (size_t i = 0; i < parts->nportals; i++)
             if (strcmp(parts->portals[i], portal) == 0)
                 return fail(err, errlen, "portal %s is named twice", portal);
@@ -123,8 +124,7 @@ parse_target(const char *s, size_t len, char target[ISCSI_URL_NAME_MAX],
     if (len < 5 || (strncmp(s, "iqn.", 4) != 0 && strncmp(s, "eui.", 4) != 0 &&
                     strncmp(s, "naa.", 4) != 0))
         return fail(err, errlen,
-                    "target '%.*s' does not begin with iqn., eui. or naa.",
-                    (int)len, s);
+                    "the target does not begin with iqn., eui. or naa.");
     for (size_t i = 0; i < len; i++)
         if ((unsigned char)s[i] <= ' ' || s[i] == 0x7F)
             return fail(err, errlen, "the target's name contains white space");
@@ -161,8 +161,7 @@ parse_url(const char *s, size_t len, struct iscsi_url_parts *parts, char *err,
     if (r < 0)
         return r;
     if (digits_parse(lun, (size_t)(end - lun), 16383, &n))
-        return fail(err, errlen, "LUN '%.*s' is not a number from 0 to 16383",
-                    (int)(end - lun), lun);
+        return fail(err, errlen, "the LUN is not a number from 0 to 16383");
     for (; i < parts->nportals; i++) {
         memcpy(parts->targets[i], name, sizeof(name));
         parts->luns[i] = (uint16_t)n;
@@ -197,6 +196,10 @@ iscsi_url_parse(const char *text, struct iscsi_url_parts *parts, char *err,
         while (next && strchr(", ", text[len - 1]))
             len--;
         r = parse_url(text, len, parts, err, errlen);
+        if (r < 0 && memchr(text, '@', len))
+            return fail(err, errlen,
+                        "the URL must not hold credentials: use chap_user and "
+                        "chap_secret_file");
         text = next;
     }
     return r;

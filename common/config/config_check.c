@@ -40,6 +40,7 @@ check_file(struct config_draft *d, const struct config_section *s,
     } else {
         return true;
     }
+    path = config_secret_shown_path(path);
     if (needed)
         config_file_mistake(d->f, line, "%s: %s%s %s", key, path, colon, wrong);
     else
@@ -91,16 +92,17 @@ check_hosts(struct config_draft *d)
 
         for (size_t j = 0; j < i; j++) {
             const struct config_host *a = &c->hosts[j], *b = &c->hosts[i];
+            unsigned first = config_section(d->f, "host", j)->line;
 
             if (b->number && a->number == b->number)
-                config_file_mistake(d->f, config_file_line(s, "number"),
-                                    "number: %u is already used by host %s",
-                                    b->number, a->name);
-            if (share_address(a, b))
                 config_file_mistake(
-                    d->f, config_file_line(s, "address"),
-                    "address: already used by host %s, with the same port",
-                    a->name);
+                    d->f, config_file_line(s, "number"),
+                    "number: already used by the host in line %u", first);
+            if (share_address(a, b))
+                config_file_mistake(d->f, config_file_line(s, "address"),
+                                    "address: already used by the host in line "
+                                    "%u, with the same port",
+                                    first);
         }
     }
 }
@@ -153,8 +155,8 @@ check_timers(struct config_draft *d, const struct config_section *s,
 
     for (size_t i = 0; i < sizeof(rules) / sizeof(*rules); i++)
         if (!rules[i].kept)
-            config_file_mistake(d->f, config_file_line(s, rules[i].key),
-                                "[lun %s]: %s", s->name, rules[i].text);
+            config_file_mistake(d->f, config_file_line(s, rules[i].key), "%s",
+                                rules[i].text);
 }
 
 /* ---- LUNs ------------------------------------------------------------------
@@ -165,11 +167,11 @@ static void
 check_device(struct config_draft *d, const struct config_section *s,
              const struct config_lun *l)
 {
-    for (const struct config_lun *other = d->c->luns; other < l; other++)
-        if (l->device && other->device && strcmp(l->device, other->device) == 0)
+    for (size_t i = 0; &d->c->luns[i] < l; i++)
+        if (l->device && config_same(l->device, d->c->luns[i].device))
             config_file_mistake(d->f, config_file_line(s, "device"),
-                                "device: already used by [lun %s]",
-                                other->name);
+                                "device: already used by the LUN in line %u",
+                                config_section(d->f, "lun", i)->line);
 }
 
 /* Also true if the value was refused: that has been reported already. */
@@ -189,8 +191,7 @@ check_iscsi(struct config_draft *d, const struct config_section *s,
     if (is_set(s, "chap_user") != is_set(s, "chap_secret_file"))
         config_file_mistake(
             d->f, s->line,
-            "[lun %s]: chap_user and chap_secret_file must be set together",
-            l->name);
+            "[lun]: chap_user and chap_secret_file must be set together");
     if (!l->device || iscsi_url_is(l->device))
         return;
     for (size_t i = 0; i < sizeof(only_iscsi) / sizeof(*only_iscsi); i++)
@@ -209,8 +210,8 @@ check_lun(struct config_draft *d, const struct config_section *s,
     check_iscsi(d, s, l);
     if (l->nhosts > EXPORT_FENCE_MAX)
         config_file_mistake(d->f, config_file_line(s, "hosts"),
-                            "[lun %s]: %zu hosts, at most %d can share a LUN",
-                            l->name, l->nhosts, EXPORT_FENCE_MAX);
+                            "[lun]: %zu hosts, at most %d can share a LUN",
+                            l->nhosts, EXPORT_FENCE_MAX);
     if ((d->files == CONFIG_FILES_OWN ||
          (d->files == CONFIG_FILES_LUN && strcmp(l->name, d->lun) == 0)) &&
         d->c->self && config_lun_has(l, d->c->self))
@@ -257,9 +258,9 @@ config_check(struct config_draft *d)
 
     if (cluster && c->cluster_name && !config_value_is_name(c->cluster_name))
         config_file_mistake(d->f, config_file_line(cluster, "name"),
-                            "name: '%s' is not a valid name: use letters, "
+                            "name: is not a valid name: use letters, "
                             "digits, '.', '_' and '-', at most %d",
-                            c->cluster_name, CONFIG_NAME_MAX);
+                            CONFIG_NAME_MAX);
     check_certificates(d, self);
     if (self &&
         (d->files == CONFIG_FILES_OWN || d->files == CONFIG_FILES_LUN)) {

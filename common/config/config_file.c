@@ -24,7 +24,7 @@ struct reader {
     bool open_list; /* the last value ended in a comma */
 };
 
-/* Messages quote the file, which must not be able to control a terminal. */
+/* A message must not be able to control a terminal. */
 static void
 put_escaped(FILE *to, const char *text)
 {
@@ -253,9 +253,10 @@ take_entry(struct reader *r, char *text, const char *comment)
     value = config_file_unquote(trim(end + 1));
     spell(key);
     if (!r->any_section)
-        config_file_mistake(r->f, r->line, "'%s' is outside any section", key);
+        config_file_mistake(r->f, r->line, "the key is outside any section");
     else if (!*key || !*value)
-        config_file_mistake(r->f, r->line, "'%s' has no value", key);
+        config_file_mistake(r->f, r->line, "the %s is missing",
+                            *key ? "value" : "key");
     else if (r->section) {
         add_entry(r, (struct config_entry){key, value, comment, r->line});
         r->open_list = value[strlen(value) - 1] == ',';

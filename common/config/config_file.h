@@ -53,7 +53,10 @@ void config_file_fini(struct config_file *f);
 
 /* config_file_mistake - tell one and count it; line 0: the whole file.
  *
- * After 20 of them f->error is set, and no more is told. */
+ * After 20 of them f->error is set, and no more is told.
+ *
+ * A secret can be pasted anywhere, so a message must not quote the file: no
+ * value, comment, section name, or unknown key or kind.  Name a line instead. */
 void config_file_mistake(struct config_file *f, unsigned line, const char *fmt,
                          ...) __attribute__((format(printf, 3, 4)));
 

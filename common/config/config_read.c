@@ -184,16 +184,14 @@ read_entry(struct config_draft *d, const struct config_section *s,
     while (k->name && strcmp(k->name, e->key) != 0)
         k++;
     if (!k->name)
-        config_file_mistake(d->f, e->line, "%s: no such key in [%s]", e->key,
-                            s->kind);
+        config_file_mistake(d->f, e->line, "no such key in [%s]", s->kind);
     else if (first != e->line)
         config_file_mistake(d->f, e->line,
                             "%s: set a second time, first in line %u", e->key,
                             first);
     else if (has_control(e->value))
-        config_file_mistake(d->f, e->line,
-                            "%s: '%s' contains a control character", e->key,
-                            e->value);
+        config_file_mistake(d->f, e->line, "%s: contains a control character",
+                            k->name);
     else
         k->read(&(struct config_reading){d, e, k, object});
 }
@@ -209,8 +207,8 @@ read_section(struct config_draft *d, const struct config_section *s,
         read_entry(d, s, &s->entries[i], object);
     for (const struct config_key *k = config_keys(s->kind); k->name; k++)
         if (k->required && config_file_line(s, k->name) == s->line)
-            config_file_mistake(d->f, s->line, "[%s%s%s]: %s is missing",
-                                s->kind, *s->name ? " " : "", s->name, k->name);
+            config_file_mistake(d->f, s->line, "[%s]: %s is missing", s->kind,
+                                k->name);
 }
 
 /* ---- the sections -------------------------------------------------------- */
@@ -241,16 +239,14 @@ check_section(struct config_draft *d, const struct config_section *s)
 
     for (const struct config_section *t = d->f->sections; t < s; t++)
         if (strcmp(s->kind, t->kind) == 0 && strcmp(s->name, t->name) == 0) {
-            config_file_mistake(d->f, s->line,
-                                "[%s%s%s]: a second time, first in line %u",
-                                s->kind, *s->name ? " " : "", s->name, t->line);
+            config_file_mistake(d->f, s->line, "the same section as in line %u",
+                                t->line);
             return;
         }
     if (!keys)
         config_file_mistake(d->f, s->line,
-                            "[%s]: no such section; there are cluster, self, "
-                            "health, host NAME and lun NAME",
-                            s->kind);
+                            "no such section; there are cluster, self, "
+                            "health, host NAME and lun NAME");
     else if (!named && *s->name)
         config_file_mistake(d->f, s->line, "[%s] takes no name", s->kind);
     else if (named && !config_value_is_name(s->name))

@@ -3,9 +3,12 @@
 #include "common/config/config_secret.h"
 
 #include <ctype.h>
+#include <limits.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/config/config_text.h"
 
@@ -54,4 +57,16 @@ config_secret_read(const char *path, char secret[CONFIG_SECRET_MAX + 1])
     explicit_bzero(text, len);
     free(text);
     return wrong;
+}
+
+const char *
+config_secret_shown_path(const char *path)
+{
+    const char *slash = strchr(path + strspn(path, "/"), '/');
+    char top[PATH_MAX];
+
+    if (!slash)
+        return "the file";
+    snprintf(top, sizeof top, "%.*s/", (int)(slash - path), path);
+    return access(top, F_OK) == 0 ? path : "the file";
 }

@@ -18,4 +18,12 @@
 const char *config_secret_read(const char *path,
                                char secret[CONFIG_SECRET_MAX + 1]);
 
+/* config_secret_shown_path - path, for a message about a file that may not
+ * exist.  A secret in its place can begin with '/' too, so this is "the file"
+ * unless path lies below a top-level directory of this host.
+ *
+ * returns: path itself, or a constant
+ */
+const char *config_secret_shown_path(const char *path);
+
 #endif

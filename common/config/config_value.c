@@ -26,7 +26,7 @@ config_value_is_name(const char *name)
 
 /* What is told begins with the key; fmt is a literal. */
 #define MISTAKE(r, fmt, ...)                                                   \
-    config_file_mistake((r)->d->f, (r)->e->line, "%s: " fmt, (r)->e->key,      \
+    config_file_mistake((r)->d->f, (r)->e->line, "%s: " fmt, (r)->k->name,     \
                         ##__VA_ARGS__)
 
 static void *
@@ -60,9 +60,10 @@ warn_of_comment(const struct config_reading *r,
     for (; word && all && *word != '#'; word = strtok_r(NULL, " \t,;", &save))
         all = fits(r->d->c, config_file_unquote(word));
     if (all)
-        config_file_warning(
-            r->d->f, r->e->line, "%s: '%s' is a comment, and not used: %s",
-            r->e->key, r->e->comment + strspn(r->e->comment, blanks), advice);
+        config_file_warning(r->d->f, r->e->line,
+                            "%s: the rest of the line is a comment, and not "
+                            "used: %s",
+                            r->k->name, advice);
     free(copy);
 }
 
@@ -87,7 +88,7 @@ config_value_path(const struct config_reading *r)
     if (r->e->value[0] == '/')
         keep(r);
     else
-        MISTAKE(r, "'%s' must be an absolute path", r->e->value);
+        MISTAKE(r, "must be an absolute path");
 }
 
 /* A URL, one of its portals, or the last portal with the rest of the URL. */
@@ -116,15 +117,11 @@ config_value_device(const struct config_reading *r)
     char why[256];
 
     if (v[0] != '/' && !iscsi_url_is(v))
-        MISTAKE(r,
-                "'%s' is neither /dev/..., /path/to/file nor "
-                "iscsi://PORTAL[,PORTAL...]/IQN/LUN",
-                v);
+        MISTAKE(r, "is neither /dev/..., /path/to/file nor "
+                   "iscsi://PORTAL[,PORTAL...]/IQN/LUN");
     else if (strncmp(v, "/dev/detour/", 12) == 0)
-        MISTAKE(r,
-                "'%s' is a device that detour provides: name the underlying "
-                "SAN device",
-                v);
+        MISTAKE(r, "is a device that detour provides: name the underlying "
+                   "SAN device");
     else if (v[0] != '/' && iscsi_url_parse(v, &parts, why, sizeof why) < 0)
         MISTAKE(r, "%s", why);
     else
@@ -142,10 +139,8 @@ config_value_initiator(const struct config_reading *r)
     const char *v = r->e->value;
 
     if (strncmp(v, "iqn.", 4) && strncmp(v, "eui.", 4) && strncmp(v, "naa.", 4))
-        MISTAKE(
-            r,
-            "'%s' is not an iSCSI name: it must begin with iqn., eui. or naa.",
-            v);
+        MISTAKE(r,
+                "is not an iSCSI name: it must begin with iqn., eui. or naa.");
     else
         config_value_word(r);
 }
@@ -160,8 +155,7 @@ read_number(const struct config_reading *r, unsigned *n)
     uint64_t value;
 
     if (digits_parse(v, strlen(v), r->k->max, &value) || value < r->k->min) {
-        MISTAKE(r, "'%s' is not a number from %u to %u", v, r->k->min,
-                r->k->max);
+        MISTAKE(r, "is not a number from %u to %u", r->k->min, r->k->max);
         return false;
     }
     *n = (unsigned)value;
@@ -193,12 +187,11 @@ config_value_time(const struct config_reading *r)
     int err = span_parse(v, 0, &value);
 
     if (err == -EINVAL && v[strspn(v, "0123456789")] == '\0')
-        MISTAKE(r, "%s needs a unit: %sms, %ss or %sm", v, v, v, v);
+        MISTAKE(r, "needs a unit: ms, s or m");
     else if (err == -EINVAL)
-        MISTAKE(r, "'%s' is not a time such as 750ms, 10s or 5m", v);
+        MISTAKE(r, "is not a time such as 750ms, 10s or 5m");
     else if (err < 0 || value < r->k->min || value > r->k->max)
-        MISTAKE(r, "'%s' is not between %ums and %um", v, r->k->min,
-                r->k->max / 60000);
+        MISTAKE(r, "is not between %ums and %um", r->k->min, r->k->max / 60000);
     else
         *ms = value;
 }
@@ -218,7 +211,7 @@ config_value_bool(const struct config_reading *r)
             *b = i % 2;
             return;
         }
-    MISTAKE(r, "'%s' is neither yes nor no", r->e->value);
+    MISTAKE(r, "is neither yes nor no");
 }
 
 int
@@ -236,7 +229,7 @@ config_value_choice(const struct config_reading *r)
     int i = config_choice(r->k->choices, r->e->value);
 
     if (i < 0)
-        MISTAKE(r, "'%s' is %s", r->e->value, r->k->choices->wrong);
+        MISTAKE(r, "is %s", r->k->choices->wrong);
     else
         *(unsigned *)field(r) = (unsigned)i;
 }
@@ -244,37 +237,40 @@ config_value_choice(const struct config_reading *r)
 /* ---- hosts -----------------------------------------------------------------
  */
 
-/* Find the host that word names, and tell if there is none. */
+/* Find the host that word names, and tell if there is none.  what stands for
+ * word in the message. */
 static const struct config_host *
-known_host(const struct config_reading *r, const char *word)
+known_host(const struct config_reading *r, const char *word, const char *what)
 {
     const struct config *c = r->d->c;
     const struct config_host *h = config_host(c, word);
 
     for (size_t i = 0; !h && i < c->nhosts; i++)
         if (c->hosts[i].name && !strcasecmp(c->hosts[i].name, word)) {
-            MISTAKE(r, "there is no [host %s], but [host %s]", word,
-                    c->hosts[i].name);
+            MISTAKE(r, "%s differs in case from the [host NAME] in line %u",
+                    what, config_section(r->d->f, "host", i)->line);
             return NULL;
         }
     if (!h)
-        MISTAKE(r, "there is no [host %s]", word);
+        MISTAKE(r, "%s matches no [host NAME] section", what);
     return h;
 }
 
 void
 config_value_self(const struct config_reading *r)
 {
-    r->d->c->self = known_host(r, r->e->value);
+    r->d->c->self = known_host(r, r->e->value, "the name");
 }
 
-/* Call fn for each of the words, between commas or blanks. */
+/* Call fn for each of the words, between commas or blanks; place counts from 1. */
 static void
 for_each_word(const struct config_reading *r,
-              void (*fn)(const struct config_reading *r, const char *word))
+              void (*fn)(const struct config_reading *r, const char *word,
+                         unsigned place))
 {
     char *copy = config_need(r->d, strdup(r->e->value));
     char *rest = copy;
+    unsigned place = 0;
 
     while (rest && !r->d->f->error) {
         char *part = strsep(&rest, ","), *save;
@@ -283,7 +279,7 @@ for_each_word(const struct config_reading *r,
         if (!word)
             MISTAKE(r, "nothing between two commas, or after the last one");
         for (; word; word = strtok_r(NULL, blanks, &save))
-            fn(r, config_file_unquote(word));
+            fn(r, config_file_unquote(word), ++place);
     }
     free(copy);
 }
@@ -315,21 +311,22 @@ is_host(const struct config *c, const char *word)
 }
 
 static void
-add_address(const struct config_reading *r, const char *word)
+add_address(const struct config_reading *r, const char *word, unsigned place)
 {
     struct config_host *h = r->object;
     char **grown;
     char text[INET6_ADDRSTRLEN];
 
     if (!spell_address(word, text)) {
-        MISTAKE(r,
-                "'%s' is not an IPv4 or IPv6 address (names are not looked up)",
-                word);
+        MISTAKE(
+            r,
+            "entry %u is not an IPv4 or IPv6 address (names are not looked up)",
+            place);
         return;
     }
     for (size_t i = 0; i < h->naddresses; i++)
         if (strcmp(h->addresses[i], text) == 0) {
-            MISTAKE(r, "names %s a second time", text);
+            MISTAKE(r, "entry %u repeats an address", place);
             return;
         }
     if (h->naddresses == CONFIG_ADDRESSES_MAX) {
@@ -354,16 +351,18 @@ config_value_addresses(const struct config_reading *r)
 }
 
 static void
-add_host(const struct config_reading *r, const char *word)
+add_host(const struct config_reading *r, const char *word, unsigned place)
 {
     struct config_lun *l = r->object;
-    const struct config_host *h = known_host(r, word);
-    const struct config_host **grown;
+    const struct config_host *h, **grown;
+    char what[24];
 
+    snprintf(what, sizeof what, "entry %u", place);
+    h = known_host(r, word, what);
     if (!h)
         return;
     if (config_lun_has(l, h)) {
-        MISTAKE(r, "names '%s' twice", word);
+        MISTAKE(r, "entry %u repeats a host", place);
         return;
     }
     grown = config_need(r->d,

@@ -341,7 +341,7 @@ control_let_read(struct control *c, const char *group)
         err = buf ? getgrnam_r(group, &found, buf, room, &g) : ENOMEM;
     }
     if (!g)
-        log_warning("%s: group %s: %s", path, group,
+        log_warning("%s: the group of [health]: %s", path,
                     err ? strerror(err) : "no such group");
     else if ((err = shared_socket_allow(path, g->gr_gid)) < 0)
         log_warning("%s: cannot change its group to %s: %s", path, group,

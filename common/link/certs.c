@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/config/config_secret.h"
 #include "common/file/guarded.h"
 #include "common/log.h"
 
@@ -60,7 +61,7 @@ load(struct cert *c, gnutls_datum_t *pem)
     if (!f) {
         c->closed = errno == EACCES;
         wrong(c, errno == EACCES ? "run the command as root" : RESTORE,
-              "%s: %s", c->path, strerror(errno));
+              "%s: %s", config_secret_shown_path(c->path), strerror(errno));
         return false;
     }
     fclose(f);

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/config/config_secret.h"
 #include "common/file/guarded.h"
 #include "common/link/tlsdir.h"
 #include "common/thread.h"
@@ -155,8 +156,8 @@ make_tls_dir(const struct config *c, char *error, size_t room)
 
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         if (paths[i] && !guarded_path(paths[i], &copy)) {
-            snprintf(error, room, "this host cannot read %s: %s", paths[i],
-                     strerror(errno));
+            snprintf(error, room, "this host cannot read %s: %s",
+                     config_secret_shown_path(paths[i]), strerror(errno));
             return NULL;
         }
     }

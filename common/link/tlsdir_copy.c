@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/config/config_secret.h"
 #include "common/file/guarded.h"
 #include "common/link/certs.h"
 
@@ -171,8 +172,9 @@ refresh(struct tlsdir_copy *all, const struct config *config,
     if (wrong == cause)
         snprintf(why, len, "%s", cause);
     else if (wrong)
-        snprintf(why, len, "%s%s%s: %s", c[0].source, n > 1 ? " with " : "",
-                 n > 1 ? c[1].source : "", wrong);
+        snprintf(why, len, "%s%s%s: %s", config_secret_shown_path(c[0].source),
+                 n > 1 ? " with " : "",
+                 n > 1 ? config_secret_shown_path(c[1].source) : "", wrong);
     for (size_t i = 0; i < n && pem[i].data; i++) {
         gnutls_memset(pem[i].data, 0, pem[i].size);
         gnutls_free(pem[i].data);

@@ -19,6 +19,19 @@
 
 typedef struct config *load(const char *file, FILE *errors);
 
+/* A saved finding leaves the host, so it has only the "FILE:LINE" of message. */
+static void
+add_saved_mistake(struct check *k, const char *file, const char *message)
+{
+    const char *rest = text_starts(message, file) ? message + strlen(file) : "";
+    size_t digits = *rest == ':' ? strspn(rest + 1, "0123456789") : 0;
+
+    check_add(k, CHECK_PROBLEM, "configuration",
+              "Run detourctl check on that host. Correct the file, or no "
+              "program of detour starts.",
+              "%s%.*s has an error.", file, digits ? (int)digits + 1 : 0, rest);
+}
+
 /* Each mistake is a finding. */
 static struct config *
 load_with(struct check *k, load *loader, const char *file)
@@ -32,7 +45,9 @@ load_with(struct check *k, load *loader, const char *file)
     fclose(errors);
     rest = text;
     while ((line = strsep(&rest, "\n")))
-        if (*line)
+        if (*line && !c && k->to_save)
+            add_saved_mistake(k, file, line);
+        else if (*line)
             check_add(k, c ? CHECK_WARNING : CHECK_PROBLEM, "configuration",
                       c ? "The programs start despite this. See detour.conf(5)."
                         : "Correct the file, or no program of detour starts. "
@@ -166,8 +181,10 @@ check_once(const char *config_file, const char *sysroot, const json_t *before)
             (level == CHECK_BYPASS ? CHECK_ADOPTED : CHECK_SERVED))
             json_array_append(findings, finding);
     }
+    /* The configuration is checked in every run. */
     JSON_EACH(old, before)
         if ((k.blind || text_has(incomplete, field_text(old, "part"))) &&
+            !field_is(old, "part", "configuration") &&
             !check_has(findings, old))
             json_array_append(findings, old);
     free(k.luns);

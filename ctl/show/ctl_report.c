@@ -5,6 +5,7 @@
  * All run side by side, and are abandoned at one deadline. */
 #include <errno.h>
 #include <fcntl.h>
+#include <grp.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <regex.h>
@@ -25,12 +26,13 @@
 /* With hung paths, check waits for several timeouts in a row. */
 #define REPORT_MS 60000
 
-/* No section reads a secret, but an error message can quote one that was pasted
- * into detour.conf: as a value, in a URL, or as lines of a PEM file.  The kernel
- * logs its command line, with dracut's iscsi:USER:SECRET@ or an NVMe key. */
+/* No section reads a secret, but the log of an older release can quote one that
+ * was pasted into detour.conf: as a value, in a URL, or as lines of a PEM file.
+ * The kernel logs its command line, with dracut's iscsi:USER:SECRET@ or an NVMe
+ * key. */
 #define MAY_BE_SECRET                                                          \
     "secret|passw|PRIVATE KEY|(%|://)[^ ]*@|=\"?iscsi:.*@|DHHC-1:|NVMeTLSkey|" \
-    "[/A-Za-z0-9+]{64}"
+    "[/A-Za-z0-9+]{64}|chap_user ="
 
 /* Other vendors' storage types keep credentials under keys of their own. */
 #define STORAGES                                                               \
@@ -172,6 +174,21 @@ add_lines(json_t *secrets, const char *path)
             text_add(secrets, "%s", line);
 }
 
+/* Values that name nothing on this host may be secrets in the wrong place. */
+static void
+add_unknown_values(json_t *secrets, const struct config *c)
+{
+    const char *const paths[] = {c->ca,        c->cert,      c->key,
+                                 c->crl,       c->health.ca, c->health.cert,
+                                 c->health.key};
+
+    for (size_t i = 0; i < sizeof paths / sizeof *paths; i++)
+        if (paths[i] && config_secret_shown_path(paths[i]) != paths[i])
+            text_add(secrets, "%s", paths[i]);
+    if (c->health.group && !getgrnam(c->health.group))
+        text_add(secrets, "group = ");
+}
+
 static void
 write_report(const struct ctl *c, FILE *to)
 {
@@ -196,6 +213,7 @@ write_report(const struct ctl *c, FILE *to)
             _exit(print_keys(l->device));
     }
     if (c->config) {
+        add_unknown_values(secrets, c->config);
         add_lines(secrets, c->config->key);
         add_lines(secrets, c->config->health.key);
     }

@@ -72,7 +72,7 @@ understand(struct iscsi_lun *l)
     char err[200];
 
     if (iscsi_url_parse(l->opt->device, &l->url, err, sizeof(err)) < 0) {
-        log_error("lun %s: device '%s': %s", l->opt->name, l->opt->device, err);
+        log_error("lun %s: device: %s", l->opt->name, err);
         return -EINVAL;
     }
     for (size_t i = 0; i < l->url.nportals; i++)

@@ -194,7 +194,7 @@ finds "a configuration that detour-health cannot read" \
 rm "$TRY"
 finds "no configuration" 'configuration: .*No such file'
 lun_line 'nonsense = 1'
-finds "a mistake in it" "configuration: $TRY:[0-9]+: .*nonsense"
+finds "a mistake in it" "configuration: $TRY:[0-9]+: no such key"
 lun_line 'open_timeout = 20s'
 finds "a switch longer than a guest's timeout" 'vmstore: .* may take 41 s'
 lun_line 'queue_limit = 10s'

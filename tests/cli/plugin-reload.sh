@@ -79,7 +79,7 @@ refused "what only the LUN finds wrong" "local paths are not usable with it" \
     "\$a wwid = naa.600140500000000000000000000000ff"
 refused "a LUN that is missing" "lun disk. is missing|section is missing" \
     's/^\[lun disk\]/[lun other]/'
-refused "mistakes" "fenze: no such key" 's/^fence/fenze/'
+refused "mistakes" "conf:[0-9]+: no such key" 's/^fence/fenze/'
 is "nothing has changed by these" "$(digest)" "$before"
 is "and the VM goes on" "$(vm fifth read 0)" "ok A"
 

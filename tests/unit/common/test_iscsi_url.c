@@ -94,8 +94,8 @@ test_url_target_for_each_controller(void **state)
             "named twice");
     refused("iscsi://10.0.0.1/" IQN "/1,iscsi://10.0.0.2/1", "is not iscsi://");
     refused("iscsi://10.0.0.1/" IQN "/1;iscsi://10.0.0.2/" IQN "/1",
-            "LUN '1;'");
-    refused("iscsi://10.0.0.1/" IQN "/1,", "LUN '1,'");
+            "the LUN is not");
+    refused("iscsi://10.0.0.1/" IQN "/1,", "the LUN is not");
     refused("iscsi://iscsi://", "is not iscsi://");
 }
 
@@ -103,19 +103,19 @@ static void
 test_url_bad_portals_are_refused(void **state)
 {
     (void)state;
-    refused("iscsi:///" IQN "/1", "portal ''");
-    refused("iscsi://10.0.0.1,/" IQN "/1", "portal ''");
+    refused("iscsi:///" IQN "/1", "portal 1 is not");
+    refused("iscsi://10.0.0.1,/" IQN "/1", "portal 2 is not");
     refused("iscsi://san.example.org/" IQN "/1", "IP address");
-    refused("iscsi://10.0.0.1:/" IQN "/1", "10.0.0.1:");
-    refused("iscsi://10.0.0.1:0/" IQN "/1", "10.0.0.1:0");
-    refused("iscsi://10.0.0.1:65536/" IQN "/1", "65536");
-    refused("iscsi://10.0.0.1:32x/" IQN "/1", "32x");
-    refused("iscsi://10.0.0.1:-1/" IQN "/1", "-1");
-    refused("iscsi://fd00::1/" IQN "/1", "fd00::1");
-    refused("iscsi://[fd00::1/" IQN "/1", "[fd00::1");
-    refused("iscsi://[fd00::1]x/" IQN "/1", "[fd00::1]x");
-    refused("iscsi://[10.0.0.1]/" IQN "/1", "[10.0.0.1]");
-    refused("iscsi://user%pw@10.0.0.1/" IQN "/1", "IP address");
+    refused("iscsi://10.0.0.1:/" IQN "/1", "portal 1 is not");
+    refused("iscsi://10.0.0.1:0/" IQN "/1", "portal 1 is not");
+    refused("iscsi://10.0.0.1:65536/" IQN "/1", "portal 1 is not");
+    refused("iscsi://10.0.0.1:32x/" IQN "/1", "portal 1 is not");
+    refused("iscsi://10.0.0.1:-1/" IQN "/1", "portal 1 is not");
+    refused("iscsi://fd00::1/" IQN "/1", "portal 1 is not");
+    refused("iscsi://[fd00::1/" IQN "/1", "portal 1 is not");
+    refused("iscsi://[fd00::1]x/" IQN "/1", "portal 1 is not");
+    refused("iscsi://[10.0.0.1]/" IQN "/1", "portal 1 is not");
+    refused("iscsi://user%pw@10.0.0.1/" IQN "/1", "use chap_user");
 }
 
 static void
@@ -160,11 +160,11 @@ static void
 test_url_bad_luns_are_refused(void **state)
 {
     (void)state;
-    refused("iscsi://10.0.0.1/" IQN "/", "LUN ''");
-    refused("iscsi://10.0.0.1/" IQN "/-1", "LUN '-1'");
-    refused("iscsi://10.0.0.1/" IQN "/1x", "LUN '1x'");
-    refused("iscsi://10.0.0.1/" IQN "/16384", "LUN '16384'");
-    refused("iscsi://10.0.0.1/" IQN "/99999999999999999999", "LUN '999");
+    refused("iscsi://10.0.0.1/" IQN "/", "the LUN is not");
+    refused("iscsi://10.0.0.1/" IQN "/-1", "the LUN is not");
+    refused("iscsi://10.0.0.1/" IQN "/1x", "the LUN is not");
+    refused("iscsi://10.0.0.1/" IQN "/16384", "the LUN is not");
+    refused("iscsi://10.0.0.1/" IQN "/99999999999999999999", "the LUN is not");
     refused("iscsi://10.0.0.1/" IQN, "is not iscsi://");
     refused("iscsi://10.0.0.1", "is not iscsi://");
     refused("/dev/sda", "does not begin with iscsi://");

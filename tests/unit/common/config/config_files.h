@@ -145,7 +145,7 @@ assert_mistake(const char *text, unsigned line, const char *words)
         snprintf(where, sizeof(where), "%s:%u: ", path_in_dir("conf"), line);
     else
         snprintf(where, sizeof(where), "%s: ", path_in_dir("conf"));
-    if (strncmp(told, where, strlen(where)) || !strstr(told, words) ||
+    if (strncmp(told, where, strlen(where)) != 0 || !strstr(told, words) ||
         lines_told() != 1)
         fail_msg("expected line %u '%s', told: %s", line, words, told);
 }

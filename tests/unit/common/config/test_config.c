@@ -239,17 +239,17 @@ test_config_every_mistake_is_told_with_its_line(void **state)
                      "[host b]\nnumber = 2\naddress = 10.0.0.2\n"));
     assert_int_equal(errno, EINVAL);
     assert_non_null(strstr(told, "conf:2: name: one word"));
-    assert_non_null(strstr(told, "conf:3: number: '5000'"));
-    assert_non_null(strstr(told, "conf:5: number: '0'"));
-    assert_non_null(strstr(told, "conf:6: address: 'a.example'"));
-    assert_non_null(strstr(told, "conf:7: foo: no such key in [host]"));
-    assert_non_null(strstr(told, "conf:9: host: there is no [host z]"));
+    assert_non_null(strstr(told, "conf:3: number: is not a number"));
+    assert_non_null(strstr(told, "conf:5: number: is not a number"));
+    assert_non_null(strstr(told, "conf:6: address: entry 1 is not"));
+    assert_non_null(strstr(told, "conf:7: no such key in [host]"));
+    assert_non_null(strstr(told, "conf:9: host: the name matches no [host"));
     assert_non_null(strstr(told, "conf:8: [self]: ca is missing"));
     assert_non_null(strstr(told, "conf:8: [self]: cert is missing"));
     assert_non_null(strstr(told, "conf:8: [self]: key is missing"));
-    assert_non_null(strstr(told, "conf:11: device: 'disk'"));
+    assert_non_null(strstr(told, "conf:11: device: is neither"));
     assert_non_null(
-        strstr(told, "conf:12: probe_interval: 5 needs a unit: 5ms, 5s or 5m"));
+        strstr(told, "conf:12: probe_interval: needs a unit: ms, s or m"));
     assert_int_equal(lines_told(), 11);
 }
 
@@ -257,14 +257,14 @@ static void
 test_config_mistakes_of_form(void **state)
 {
     static const struct mistake m[] = {
-        {"x = 1\n" GOOD, 1, "'x' is outside any section"},
+        {"x = 1\n" GOOD, 1, "key is outside any section"},
         {GOOD "nonsense\n", 19, "neither [SECTION] nor KEY = VALUE"},
-        {GOOD "wwid =\n", 19, "'wwid' has no value"},
+        {GOOD "wwid =\n", 19, "the value is missing"},
         {GOOD "[lun b\nx = 1\n", 19, "ends with ']'"},
         {GOOD "[]\n", 19, "a section is"},
         {GOOD "[lun a b]\n", 19, "a section is"},
-        {GOOD "[disk a]\n", 19, "[disk]: no such section"},
-        {GOOD "[lun vm1]\ndevice = /dev/y\n", 19, "first in line 17"},
+        {GOOD "[disk a]\n", 19, "no such section"},
+        {GOOD "[lun vm1]\ndevice = /dev/y\n", 19, "as in line 17"},
         {GOOD "device = /dev/y\n", 19, "second time, first in line 18"},
         {GOOD "hosts = a,\n", 19, "nothing between two commas"},
         {GOOD "hosts = a,,b\n", 19, "nothing between two commas"},
@@ -303,10 +303,11 @@ test_config_mistakes_of_sections(void **state)
         {GOOD "[lun a/b]\ndevice = /dev/y\n", 19, "a name is 1 to 63"},
         {GOOD "[lun -b]\ndevice = /dev/y\n", 19, "a name is 1 to 63"},
         {GOOD "[lun ..]\ndevice = /dev/y\n", 19, "a name is 1 to 63"},
-        {GOOD "[lun b]\n", 19, "[lun b]: device is missing"},
-        {GOOD "[lun b]\ndevice = /dev/mapper/x\n", 20, "used by [lun vm1]"},
+        {GOOD "[lun b]\n", 19, "[lun]: device is missing"},
+        {GOOD "[lun b]\ndevice = /dev/mapper/x\n", 20,
+         "used by the LUN in line 17"},
         {"[cluster]\nname = a/b\nnumber = 1\n" HOST_A HOST_B SELF LUN, 2,
-         "'a/b' is not a valid name"},
+         "name: is not a valid name"},
         {"[cluster]\nname = a\n" HOST_A HOST_B SELF LUN, 1,
          "number is missing"},
     };

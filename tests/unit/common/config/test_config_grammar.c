@@ -186,10 +186,11 @@ test_config_dropped_address_is_told(void **state)
     (void)state;
     assert_non_null(c);
     assert_int_equal(config_host(c, "c")->naddresses, 1);
-    assert_non_null(strstr(told, "conf:21: address: '10.0.2.1' is a comment"));
+    assert_non_null(
+        strstr(told, "conf:21: address: the rest of the line is a"));
     config_destroy(c);
     assert_good(HOST_WITH("10.0.1.1 ; was 10.0.2.1"));
-    assert_mistake(HOST_WITH("10.0.1.1; 10.0.2.1"), 21, "'10.0.1.1;' is no");
+    assert_mistake(HOST_WITH("10.0.1.1; 10.0.2.1"), 21, "entry 1 is not");
 }
 
 static void
@@ -209,13 +210,16 @@ assert_warning(const char *text, const char *words)
 static void
 test_config_dropped_controller_is_reported(void **state)
 {
+    static const char comment[] = "is a comment, and not used: separate";
+
     (void)state;
-    assert_warning(DEVICE(URL(2) " ; " URL(3)), URL(3));
-    assert_warning(DEVICE(URL(2) " ; " URL(3) " # controller B"), URL(3));
-    assert_warning(DEVICE(URL(2) ",\n  " URL(3) " ; " URL(4)), URL(4));
-    assert_warning(DEVICE(URL(2) " ; 127.0.0.3:3260"), "127.0.0.3");
-    assert_warning(DEVICE("/dev/sdb ; /dev/sdc"), "/dev/sdc");
-    assert_warning(HOST_WITH("10.0.1.1,\n 10.0.2.1 ; 10.0.3.1"), "10.0.3.1");
+    assert_warning(DEVICE(URL(2) " ; " URL(3)), comment);
+    assert_warning(DEVICE(URL(2) " ; " URL(3) " # controller B"), comment);
+    assert_warning(DEVICE(URL(2) ",\n  " URL(3) " ; " URL(4)), comment);
+    assert_warning(DEVICE(URL(2) " ; 127.0.0.3:3260"), comment);
+    assert_warning(DEVICE("/dev/sdb ; /dev/sdc"),
+                   "name their multipath device");
+    assert_warning(HOST_WITH("10.0.1.1,\n 10.0.2.1 ; 10.0.3.1"), comment);
     assert_good(DEVICE(URL(2) " ; controller A"));
 }
 
@@ -232,12 +236,15 @@ test_config_one_error_gives_one_message(void **state)
 }
 
 static void
-test_config_control_characters_are_escaped(void **state)
+test_config_control_characters_are_not_printed(void **state)
 {
     (void)state;
-    assert_mistake(GOOD "\x1b[2J = 1\n", 19, "\\x1b[2j");
-    assert_mistake(DEVICE("/dev/\x1b[2J"), 18, "/dev/\\x1b[2J");
-    assert_mistake(GOOD "wwid = x\xC2\x9By\n", 19, "x\\xc2\\x9by");
+    assert_mistake(GOOD "\x1b[2J = 1\n", 19, "no such key");
+    assert_null(strchr(told, '\x1b'));
+    assert_mistake(DEVICE("/dev/\x1b[2J"), 18, "a control character");
+    assert_null(strchr(told, '\x1b'));
+    assert_mistake(GOOD "wwid = x\xC2\x9By\n", 19, "a control character");
+    assert_null(strchr(told, '\x9B'));
 }
 
 static void
@@ -296,7 +303,8 @@ static void
 test_config_host_in_other_letters_is_named(void **state)
 {
     (void)state;
-    assert_mistake(GOOD "hosts = A\n", 19, "no [host A], but [host a]");
+    assert_mistake(GOOD "hosts = A\n", 19,
+                   "entry 1 differs in case from the [host NAME] in line 4");
 }
 
 static void
@@ -448,7 +456,7 @@ main(void)
         cmocka_unit_test(test_config_dropped_address_is_told),
         cmocka_unit_test(test_config_dropped_controller_is_reported),
         cmocka_unit_test(test_config_one_error_gives_one_message),
-        cmocka_unit_test(test_config_control_characters_are_escaped),
+        cmocka_unit_test(test_config_control_characters_are_not_printed),
         cmocka_unit_test(test_config_too_many_hosts_is_one_message),
         cmocka_unit_test(test_secret_is_read_as_saved_or_refused),
         cmocka_unit_test(test_config_host_in_other_letters_is_named),

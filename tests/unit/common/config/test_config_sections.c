@@ -157,10 +157,10 @@ test_config_mistakes_of_hosts(void **state)
 {
 #define HOST_C(lines) GOOD "[host c]\n" lines
     static const struct mistake m[] = {
-        {HOST_C("number = 2\naddress = 10.0.0.3\n"), 20, "used by host b"},
-        {HOST_C("number = 3\naddress = fd00::1\n"), 21, "used by host a"},
-        {HOST_C("number = 3\naddress = FD00:0::1\n"), 21, "used by host a"},
-        {HOST_C("number = 3\naddress = ::3, 0::3\n"), 21, "::3 a second time"},
+        {HOST_C("number = 2\naddress = 10.0.0.3\n"), 20, "the host in line 7"},
+        {HOST_C("number = 3\naddress = fd00::1\n"), 21, "the host in line 4"},
+        {HOST_C("number = 3\naddress = FD00:0::1\n"), 21, "the host in line 4"},
+        {HOST_C("number = 3\naddress = ::3, 0::3\n"), 21, "entry 2 repeats"},
         {HOST_C("number = 4096\naddress = 10.0.0.3\n"), 20, "from 1 to 4095"},
         {HOST_C("number = -1\naddress = 10.0.0.3\n"), 20, "from 1 to 4095"},
         {HOST_C("number = 4294967299\naddress = 10.0.0.3\n"), 20, "from 1 to"},
@@ -169,8 +169,8 @@ test_config_mistakes_of_hosts(void **state)
         {HOST_C("number = 3\n"), 19, "address is missing"},
         {HOST_C("number = 3\naddress = 10.0.0.3\nport = 65536\n"), 22,
          "from 1 to 65535"},
-        {GOOD "hosts = a, c\n", 19, "hosts: there is no [host c]"},
-        {GOOD "hosts = a, a\n", 19, "names 'a' twice"},
+        {GOOD "hosts = a, c\n", 19, "hosts: entry 2 matches no [host"},
+        {GOOD "hosts = a, a\n", 19, "entry 2 repeats a host"},
     };
 
     (void)state;
@@ -185,7 +185,7 @@ test_config_mistakes_of_values(void **state)
     static const struct mistake m[] = {
         {GOOD "fence = none\n", 19, "neither pr nor drain"},
         {GOOD "readonly = maybe\n", 19, "neither yes nor no"},
-        {GOOD "io_timeout = 1\n", 19, "1 needs a unit"},
+        {GOOD "io_timeout = 1\n", 19, "needs a unit"},
         {GOOD "io_timeout = 1 x\n", 19, "is not a time"},
         {GOOD "io_timeout = s\n", 19, "is not a time"},
         {GOOD "failback_max = 1441m\n", 19, "is not between"},

@@ -183,8 +183,7 @@ test_certs_tell_why_they_are_not_known(void **state)
     config.ca = (char *)"/nonexistent";
     config.cert = config.crl = file;
     assert_int_equal(certs_read(&config, certs), 3);
-    assert_string_equal(certs[0].error,
-                        "/nonexistent: No such file or directory");
+    assert_string_equal(certs[0].error, "the file: No such file or directory");
     assert_true(certs[1].error[0] && certs[2].error[0]);
     for (size_t i = 0; i < 3; i++)
         assert_int_equal(certs[i].not_after, 0);
