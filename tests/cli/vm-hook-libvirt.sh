@@ -129,8 +129,21 @@ on a destroy other
 sed -i 's/exit 1/exit 0/' "$dir/bin/detourctl"
 check "it does when nobody is silent" on a start vm7
 sed -i 's/exit 0/exit 1/' "$dir/bin/detourctl"
-check "h2 is silent: it migrates all the same" on a migrate vm7 --live \
-    --desturi "$(uri b)" --migrateuri "unix://$dir/migration"
+migrate() { on a migrate vm7 --desturi "$(uri b)" --migrateuri "unix://$dir/migration" "$@"; }
+# libvirt calls the hook's step "migrate" for these two, but not "prepare".
+on b dumpxml vm7 | sed 's/5f6d1c9e/00000000/' >"$dir/namesake.xml"
+on b undefine vm7 && on b define "$dir/namesake.xml"
+check_fails "a migration fails, because the name is taken" 'already exists' migrate --live
+check "the next start still waits" refused b
+on b undefine vm7
+check "an offline migration succeeds" migrate --offline --persistent
+check "the next start waits too" refused b
+
+check_fails "h2 is silent: a live migration is refused" 'h2 has left writes' migrate --live
+is "and the VM keeps running" "$(on a domstate vm7)" running
+sed -i 's/exit 1/exit 0/' "$dir/bin/detourctl"
+check "it migrates when nobody is silent" migrate --live
+sed -i 's/exit 0/exit 1/' "$dir/bin/detourctl"
 is "and runs there" "$(on b domstate vm7)" running
 check "it is killed" on b destroy vm7
 check "and does not start anew there" refused b

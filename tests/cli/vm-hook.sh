@@ -12,14 +12,14 @@ TOP=$(realpath "$(dirname "$0")/../..")
 
 pki_up >"$dir/pki.log" 2>&1 || bail_out "detour-pki: $(tail -1 "$dir/pki.log")"
 cp "$BUILD/detour-health" "$dir"
-mkdir -p "$dir/bin" "$dir/etc" "$dir/var"
+mkdir -p "$dir/bin" "$dir/etc"
 cat >"$dir/bin/detourctl" <<END
 #!/bin/sh
 exec "$BUILD/detourctl" --config "$dir/h1/detour.conf" "\$@"
 END
 chmod +x "$dir/bin/detourctl"
 # The same hook, with folders of ours and less patience.
-sed "s|/etc/detour|$dir/etc|g; s|/run/detour|$dir/var/detour|
+sed "s|/etc/detour|$dir/etc|g
     s|/dev/detour|$dir/dev|; s|/usr/libexec/detour|$dir/libexec|
     s/-ge 600 /-ge 0 /
     s/patience=300s/patience=60s/; t
@@ -125,12 +125,8 @@ PVE_MIGRATED_FROM=h3 proxmox "a live migration is let through" 0 '^$'
 for phase in post-start pre-stop post-stop; do
     proxmox "$phase is let through" 0 '^$' $phase
 done
-libvirt "a live migration begins" 0 '^$' migrate
-libvirt "and is let through" 0 '^$'
-libvirt "the next start is not" 1 'is not started'
-libvirt "a live migration begins, and comes to nothing" 0 '^$' migrate
-touch -d '2 minutes ago' "$dir/var/detour-incoming-vm7"
-libvirt "a later start is not let through" 1 'is not started'
+libvirt "a migration begins, and fails" 0 '^$' migrate
+libvirt "the next start is not let through" 1 'is not started'
 for operation in start started stopped release reconnect attach; do
     libvirt "$operation is let through" 0 '^$' $operation
 done
