@@ -17,6 +17,7 @@
 #include "ctl/show/ctl_cluster.h"
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
+#include "health/judge/incidents.h"
 #include "health/judge/judge.h"
 
 #define WATCH_INTERVAL_S 1
@@ -98,7 +99,7 @@ print_incident(const json_t *incident)
     printf(" ago, %s: %s; longest wait %.1f s; %s ",
            field_text(incident, "about"), field_text(incident, "cause"),
            field_number(incident, "longest_wait_ms", 0) / 1000,
-           field_true(incident, "ongoing") ? "ongoing for" : "lasted");
+           incidents_lasted(incident, true));
     field_span(stdout, field_number(incident, "duration_s", 0), FIELD_SPACED);
     puts("");
 }
