@@ -21,6 +21,7 @@
 #include "common/scoped.h"
 #include "common/thread.h"
 #include "common/timers.h"
+#include "lun/paths/blame.h"
 #include "lun/paths/busy.h"
 #include "lun/paths/loss.h"
 #include "lun/paths/prober.h"
@@ -79,6 +80,7 @@ struct monitor {
     pthread_mutex_t lock;
     /* guarded by lock */
     struct monitor_status published;
+    struct blame blame;
     bool check_now;
     pthread_cond_t check_wake;
 };
@@ -289,6 +291,25 @@ judge(struct monitor *m, const struct prober_result *done)
         "lun %s: verdict %s -> %s: %s", m->opt.name, verdict_state_name(before),
         verdict_state_name(v->state), v->reason);
     return true;
+}
+
+/* Without a lossy_path that a fence explains. */
+static void
+get_lun_status(struct monitor *m, struct lun_status *st)
+{
+    struct lun_path paths[LUN_PATH_MAX];
+    size_t n;
+
+    lun_get_status(m->lun, st);
+    if (!st->lossy_path[0])
+        return;
+    n = lun_get_paths(m->lun, paths, LUN_PATH_MAX);
+    SCOPED_LOCK(&m->lock);
+    for (size_t i = 0; i < MIN(n, LUN_PATH_MAX); i++)
+        if (strcmp(paths[i].name, st->lossy_path) == 0 &&
+            blame_path(&m->blame, &paths[i], clock_ms()))
+            return;
+    st->lossy_path[0] = '\0';
 }
 
 /* Not looked at: what changes with each request. */
@@ -539,7 +560,7 @@ look(struct monitor *m, const struct prober_result *done)
     bool differs, news;
 
     m->requests = m->opt.requests(m->opt.opaque);
-    lun_get_status(m->lun, &m->now.lun);
+    get_lun_status(m, &m->now.lun);
     news = differs = lun_differs(&before, &m->now.lun);
     if (m->now.lun.paths_good < before.paths_good)
         m->path_failed_ms = clock_ms();
@@ -658,8 +679,10 @@ keys_have_changed(struct monitor *m, uint32_t *generation)
     uint32_t before = *generation;
     struct lun_keys keys;
 
-    if (lun_get_keys(m->lun, &keys))
-        *generation = keys.generation;
+    if (!lun_get_keys(m->lun, &keys))
+        return false;
+    *generation = keys.generation;
+    LOCKED(&m->lock, blame_note_keys(&m->blame, &keys, m->published.lun.key));
     return *generation != before;
 }
 
@@ -843,5 +866,5 @@ monitor_get(struct monitor *m, struct monitor_status *st)
     for (size_t i = EVIDENCE_PROBED; i <= EVIDENCE_WHOLE; i++)
         if (clock_paused_ms(st->evidence_ms[i]) >= CLOCK_BEAT_MS)
             st->evidence_ms[i] = 0;
-    lun_get_status(m->lun, &st->lun);
+    get_lun_status(m, &st->lun);
 }

@@ -45,6 +45,14 @@ check "and the price of a redirect" \
 check "which a cheap fence does not have" \
     status_says 'meanwhile: detourctl redirect' "${site[@]}" think_ms=1000 depth=1 story=hang:1+55
 resets_drop=(think_ms=500 bulk=no initiator=fc aborts=silent preempt=refused)
+never_says() {
+    local said
+    said=$("$SIM" trace=2 "seed=${SIM_SEED:-1}" seeds=2 "${@:2}") && grep -q ' ctl ' <<<"$said" && ! grep -E "$1" <<<"$said"
+}
+check "hosts whose commands a fence has dropped blame no path of their own" \
+    never_says ' h[23] ctl .*(time out on path|fail path sd)' "${resets_drop[@]}" think_ms=50 story=unplug:1+20
+check "a path that does lose commands is named, also after its host's fence" \
+    grep -q ' h1 .*time out on path' <("$SIM" trace=2 "seed=${SIM_SEED:-1}" "${site[@]}" initiator=fc story=lose:1/0+70)
 check "hosts whose commands a fence has dropped do not fail over in turn" \
     holds 'failovers <= 5' "${resets_drop[@]}" hosts=8 seeds=6 story=cut:1-4+20
 check "with open-iscsi, which ends dropped commands, two silent hosts fail over at once" \
