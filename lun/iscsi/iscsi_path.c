@@ -484,7 +484,7 @@ set_state_locked(struct iscsi_path *p, enum lun_path_state state)
     if (p->state == LUN_PATH_GOOD && state == LUN_PATH_FAILED)
         recent_add(&p->failures, 1, p->since_ms);
     p->state = state;
-    static_assert(sizeof(p->error) == sizeof(p->trouble));
+    _Static_assert(sizeof(p->error) == sizeof(p->trouble), "one size");
     if (state == LUN_PATH_FAILED)
         memcpy(p->error, p->trouble, sizeof(p->error));
     else
