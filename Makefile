@@ -204,7 +204,9 @@ VERSIONED := $(call obj,$(shell grep -rls --include='*.c' DETOUR_VERSION $(PARTS
 $(VERSIONED): $(BUILD)/version
 $(VERSIONED): COMPILE += -UDETOUR_VERSION -DDETOUR_VERSION='"$(REPORTED)"'
 
+# An installation gets here without a compiler, if a source has changed.
 $(BUILD)/%.o: %.c $(BUILD)/flags
+	$(if $(NO_COMPILER),$(error $(NO_COMPILER)))
 	@mkdir -p $(@D)
 	$(call step,CC) $(COMPILE) -MMD -MP -c -o $@ $<
 

@@ -35,6 +35,12 @@ done
 printf '#!/bin/sh\necho 14.2.0\n' | install /dev/stdin "$dir/old-gcc"
 is "an older compiler gets one message, and nothing is built" \
     "$(CC=$dir/old-gcc would_make all 2>&1 | sed 's/.*\(needs GCC 16\).*/\1/')" 'needs GCC 16'
+# As after sudo has reset PATH: the tree was built, and a source has changed since.
+would_make all >/dev/null
+is "so does an installation that has to compile" \
+    "$(CC=$dir/old-gcc would_make install 2>&1 | sed 's/.*\(needs GCC 16\).*/\1/')" 'needs GCC 16'
+is "install-deps fetches no compiler that CC overrides" \
+    "$(CC=$dir/old-gcc deploy/install-deps --check build 2>&1 | grep -c gcc-16)" 0
 check "make clean needs no compiler" env "CC=$dir/old-gcc" make --dry-run clean
 mkdir "$dir/my tree" && cp Makefile "$dir/my tree"
 check_fails "a path with a space is refused" 'path with a space' make -C "$dir/my tree"
@@ -43,6 +49,25 @@ for goal in bench lint fuzz; do
     is "install-deps knows the packages of make $goal" \
         "$(deploy/install-deps --check $goal 2>&1 | grep -c Usage)" 0
 done
+
+# A Debian without GCC 16, whose mirror is down.
+mkdir -p "$dir"/{debian,tree/deploy} && cp deploy/{install-deps,unpack-gcc,other-suite.sh} "$dir/tree/deploy"
+for program in debian/{apt-get,dpkg-query} tree/deploy/compiler; do
+    printf '#!/bin/sh\ncase "$*" in indextargets*) ;; *) exit 1 ;; esac\n' | install /dev/stdin "$dir/$program"
+done
+if ((EUID == 0)) && chown 65534 "$dir/tree" 2>/dev/null; then
+    env -u CC PATH="$dir/debian:$PATH" TMPDIR="$dir" "$dir/tree/deploy/install-deps" build &>/dev/null </dev/null
+    is "root's failed download leaves the build directory to the tree's owner" \
+        "$(find "$dir/tree/build" -printf '%U\n' | sort -u)" 65534
+fi
+for left in '' libraries; do
+    rm -rf "$dir/gcc" && mkdir -p "$dir/gcc/$left"
+    check_fails "unpack-gcc starts again after an interruption left ${left:-nothing}" 'no Debian mirror' \
+        env PATH="$dir/debian:$PATH" deploy/unpack-gcc "$dir/gcc"
+done
+mkdir -p "$dir"/home/{tools,letters}
+check_fails "but keeps another directory, also one with tools" 'holds something else' \
+    env PATH="$dir/debian:$PATH" deploy/unpack-gcc "$dir/home"
 
 # A Fedora that has no package, and whose repositories lack chromium.
 mkdir "$dir/fedora" && ln -s "$(command -v bash)" "$(command -v awk)" "$(command -v id)" \
