@@ -573,11 +573,13 @@ export_info_format(const struct export_info *i, char *buf, size_t len)
     return w.full ? -ENAMETOOLONG : 0;
 }
 
-/* 0.6.0 announces no release, but says how it flushes once it has seen a disk. */
+/* 0.6.0 announces no release.  It says how it flushes once it has read a disk's
+ * attributes, which a change of paths can delay.  It offers tests wherever the
+ * kernel has paths. */
 bool
 export_info_is_outdated(const struct export_info *i)
 {
-    return !i->release && i->view.flush == VIEW_FLUSH_UNKNOWN;
+    return !i->release && !i->tests && i->view.flush == VIEW_FLUSH_UNKNOWN;
 }
 
 /* ---- refusals ---------------------------------------------------------- */

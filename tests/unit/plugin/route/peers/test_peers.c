@@ -253,6 +253,10 @@ test_peers_outdated_proxy_is_not_ready(void **state)
     strcpy(t.says[1].description, "detour 1 id=naa.6001 release=7");
     assert_true(is_ready(0));
     assert_true(is_ready_with("")); /* 0.6.0 */
+    /* 0.6.0 on a multipath device whose disks it has not read yet */
+    strcpy(t.says[1].description,
+           "detour 1 id=naa.6001 waits=1 evidence=1 tests=1");
+    assert_true(is_ready(0));
 }
 
 static void
