@@ -39,12 +39,13 @@ refreshed() {
 # select_command TEXT - with the mouse.
 select_command() {
     local code="[...document.querySelectorAll('code')].find(e => e.innerText == '$1')" x y
-    browse value "(r => r.x + r.width / 2 + ' ' + (r.y + r.height / 2))($code.getBoundingClientRect())" >/dev/null
+    browse value "(r => r.x + r.width / 2 + ' ' + (r.y + r.height / 2))($code.getBoundingClientRect())" >/dev/null ||
+        return
     read -r _ x y <<<"${answer//\"/}"
     browse click "$x" "$y" >/dev/null
 }
 
-first='#now > :first-child'
+first='section:first-of-type:not(details > *)'
 lost='.lun_status.verdict += {state: "lost", reason: "a probe timed out"}'
 stalled='.queue += {stall_ms: 6000, oldest_inflight_ms: 6000}'
 unstable='.failures = {total: 3, hour: 3, age_s: 9}'
