@@ -104,10 +104,27 @@ price_of_redirect(const json_t *plugin)
     return "";
 }
 
+/* A fence drops only the commands that were sent before it. */
+static bool
+follows_a_fence(const json_t *plugin)
+{
+    double age_s = field_number(judge_verdict(plugin), "peer_fence_age_s", -1);
+    double stall_ms = judge_stall_ms(plugin);
+
+    return age_s >= 0 && (stall_ms < STALL_WARN_MS || stall_ms >= age_s * 1000);
+}
+
 const char *
 compare_advise_paths(const json_t *plugin, const json_t *stalled,
                      char advice[COMPARE_ADVICE_MAX])
 {
+    if (follows_a_fence(plugin)) {
+        field_print(advice, COMPARE_ADVICE_MAX,
+                    "Another host was fenced, which can drop this host's "
+                    "commands until Linux repeats them. A redirect could pause "
+                    "the other hosts again. If this lasts, check the array.");
+        return advice;
+    }
     if (blame_array(plugin, stalled, advice))
         return advice;
     if (!field_find(json_object_get(plugin, "peers"), "state", "ready"))

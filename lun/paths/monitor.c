@@ -861,7 +861,11 @@ monitor_path_error(struct monitor *m, int error)
 void
 monitor_get(struct monitor *m, struct monitor_status *st)
 {
+    uint64_t fence_ms = LOCKED(&m->lock, m->blame.fence_ms);
+
     LOCKED(&m->lock, *st = m->published);
+    if (clock_ms() < fence_ms + BLAME_FENCE_MS)
+        st->verdict.peer_fence_ms = fence_ms;
     /* Our clock skips a pause, so older evidence would look recent to a peer. */
     for (size_t i = EVIDENCE_PROBED; i <= EVIDENCE_WHOLE; i++)
         if (clock_paused_ms(st->evidence_ms[i]) >= CLOCK_BEAT_MS)

@@ -91,13 +91,13 @@ report_paths(struct lun *l, uint64_t now_ms)
 static json_t *
 report_verdict(const struct verdict *v, const char *lossy_path, uint64_t now_ms)
 {
-    return json_pack("{s:s, s:o, s:o, s:o*, s:o*}", "state",
-                     verdict_state_name(v->state), "reason",
-                     report_text(v->reason), "since_s",
-                     report_age(v->since_ms, now_ms), "paths_removed",
-                     v->paths_removed ? json_integer(v->paths_removed) : NULL,
-                     "lossy_path",
-                     lossy_path[0] ? report_text(lossy_path) : NULL);
+    return json_pack(
+        "{s:s, s:o, s:o, s:o*, s:o*, s:o*}", "state",
+        verdict_state_name(v->state), "reason", report_text(v->reason),
+        "since_s", report_age(v->since_ms, now_ms), "paths_removed",
+        v->paths_removed ? json_integer(v->paths_removed) : NULL, "lossy_path",
+        lossy_path[0] ? report_text(lossy_path) : NULL, "peer_fence_age_s",
+        v->peer_fence_ms ? report_age(v->peer_fence_ms, now_ms) : NULL);
 }
 
 static json_t *

@@ -72,6 +72,8 @@ struct verdict {
     enum verdict_loss loss; /* valid in VERDICT_LOST */
     unsigned latency_ms;    /* of recent probes */
     unsigned paths_removed; /* expected, and not even known */
+    /* For reports only: blame.h's fence_ms, while it explains timeouts; or 0. */
+    uint64_t peer_fence_ms;
     bool busy; /* the paths show life, and are not late beyond their grace */
 
     /* verdict_step's own memory */

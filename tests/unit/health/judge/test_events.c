@@ -185,6 +185,19 @@ test_commands_have_the_names_that_are_known(void **state)
 }
 
 static void
+test_a_stall_that_a_fence_explains_blames_no_link(void **state)
+{
+#define FENCED(age_s)                                                          \
+    HUNG READY ", " PATHS("'state': 'good', 'peer_fence_age_s': " age_s,       \
+                          "'state': 'good'")
+    (void)state;
+    plugin_says("vm1", FENCED("5.5"));
+    expect("hung", "Another host was fenced");
+    plugin_says("vm1", FENCED("20")); /* before the request was sent */
+    expect("hung", "The peers are prompt");
+}
+
+static void
 test_a_lost_network_warns_but_a_lost_peer_does_not(void **state)
 {
 #define LINKS(first, down_s)                                                   \
@@ -263,6 +276,7 @@ main(void)
         TEST(test_a_path_that_does_not_work_is_named),
         TEST(test_no_path_is_good_while_all_are_down),
         TEST(test_commands_have_the_names_that_are_known),
+        TEST(test_a_stall_that_a_fence_explains_blames_no_link),
         TEST(test_a_lost_network_warns_but_a_lost_peer_does_not),
         TEST(test_the_array_is_blamed_only_if_another_host_suffers),
         TEST(test_a_peer_with_prompt_probes_and_frozen_vms_suffers_too),
