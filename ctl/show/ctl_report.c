@@ -140,6 +140,7 @@ copy_lines(FILE *from, FILE *to, const json_t *secrets)
         fputs(withheld ? "[withheld: this line may hold a secret]\n" : line,
               to);
     }
+    /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): TEXT frees it */
     regfree(&regex);
 }
 
