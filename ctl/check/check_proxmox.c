@@ -233,7 +233,7 @@ protection_of(const char *volume, const char *lun, const json_t *storages)
 static struct guest
 read_guest(char *text, const char *lun, const json_t *storages)
 {
-    struct guest g = {false};
+    struct guest g = {};
     char *line;
 
     while ((line = strsep(&text, "\n")) && *line != '[') {

@@ -124,7 +124,7 @@ keys_execute(const struct task *t)
     const struct reserve_order *o = &t->command.order;
     unsigned lun = t->command.lun;
     const struct path *p = t->path;
-    bool preempted[NEXUSES] = {false};
+    bool preempted[NEXUSES] = {};
     enum outcome outcome = GOOD;
     uint64_t began = now;
 

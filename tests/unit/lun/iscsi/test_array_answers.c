@@ -414,7 +414,7 @@ test_power_loss_is_dated_by_the_last_path(void **state)
     assert_int_equal(write_byte(&h, 0, 1), 0);
     assert_int_equal(host_down(&h), 0);
     usleep(20000); /* more than the precision of file times */
-    assert_int_equal(lun_look(proxy.lun, &(bool){false}, soon()), 0);
+    assert_int_equal(lun_look(proxy.lun, &(bool){}, soon()), 0);
     san_mute(3);
     await(&proxy, st.paths_good == 0);
     array_do("rule name=late optional=yes op=login port=2 response=0301");

@@ -277,7 +277,7 @@ test_epoch_processes_never_get_the_same(void **state)
         PROCESSES = 4,
         EACH = 25
     };
-    bool seen[42 + PROCESSES * EACH] = {false};
+    bool seen[42 + PROCESSES * EACH] = {};
     uint32_t epoch;
     int fds[2], status;
 
