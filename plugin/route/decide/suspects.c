@@ -60,7 +60,6 @@ suspects_left(struct suspects *s, const struct suspect *carrier,
         rule_kept(local ? RULE_SUSPECT_SELF : RULE_SUSPECT_PEER)) {
         struct suspect *who = add(s, carrier);
 
-        who->failed |= unfinished.failed > 0;
         who->unlisted |= unfinished.listed < unfinished.writes;
     }
 }
@@ -210,8 +209,7 @@ forbids(const struct suspects *s, const struct suspect *who, int to,
     if (suspects_is_unreachable(s, who))
         return true;
     if (s->fences)
-        return who->peer == to && (who->failed || who->unfenced) &&
-               !suspects_is_deferred(who);
+        return who->peer == to && who->unfenced && !suspects_is_deferred(who);
     if (who->peer == ROUTE_SELF)
         return local_orphans > 0 && (who->inherited || to == ROUTE_SELF);
     return who->inherited && who->peer != to;

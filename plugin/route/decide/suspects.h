@@ -41,7 +41,6 @@
 /* The writes, trims and zeroes of one route that may still take effect. */
 struct unfinished {
     unsigned writes;
-    unsigned failed; /* of these, how many a peer answered with an error */
     unsigned listed; /* of these, how many the gate keeps until a fence */
 };
 
@@ -50,7 +49,6 @@ struct suspect {
     const struct config_host *host; /* NULL: not in the configuration */
     int peer;                       /* index, ROUTE_SELF or SUSPECT_STRAY */
     bool inherited; /* it may hold a predecessor's writes, of unknown ranges */
-    bool failed;    /* its proxy has lost track of a write, so cannot wait */
     bool unlisted;  /* the gate lacks the range of one of its writes */
     bool unfenced;  /* see above */
     bool tried;     /* a peer may have begun to fence it */

@@ -310,8 +310,6 @@ leave_locked(struct gate *g, struct gate_request *rq, bool dirty)
     INVARIANT(rq->inside && rq->route.serial == g->route.serial);
     rq->inside = false;
     g->unfinished.writes += dirty;
-    g->unfinished.failed += dirty && rq->failed_at_peer;
-    rq->failed_at_peer = false;
     if (dirty)
         keep_orphan_locked(g, rq);
     if (--g->inside > 0)

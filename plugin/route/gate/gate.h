@@ -76,8 +76,6 @@ struct gate_request {
     /* fence = drain, and it writes: what becomes of it when gate_leave is told
      * that it is dirty, and then belongs to the gate; else NULL */
     struct orphan *orphan;
-    /* set before gate_leave: a peer has answered it, with an error */
-    bool failed_at_peer;
     /* the gate's own, guarded by its lock */
     TAILQ_ENTRY(gate_request) entry;  /* in requests or withheld */
     TAILQ_ENTRY(gate_request) write;  /* in writes */

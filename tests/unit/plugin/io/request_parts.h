@@ -46,7 +46,6 @@ struct report {
     uint64_t serial;
     int error;
     bool dirty;
-    unsigned failed; /* writes that a peer answered and may still hold */
 };
 
 static struct {
@@ -172,8 +171,7 @@ __wrap_router_report_error(struct router *r, enum route_event_kind kind,
     (void)r;
     assert_true(t.nreports < MANY);
     t.reports[t.nreports++] =
-        (struct report){kind, serial, error, gate_dirty(&t.gate),
-                        gate_unfinished(&t.gate).failed};
+        (struct report){kind, serial, error, gate_dirty(&t.gate)};
     assert_true(gate_drain(&t.gate, 1)); /* who reports has left */
     if (gate_hold_serial(&t.gate, serial) && t.next_route < t.nroutes)
         open_next();

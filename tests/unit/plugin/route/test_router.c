@@ -134,7 +134,7 @@ test_router_peer_that_failed_a_write_is_fenced_on_the_way_home(void **state)
 }
 
 /* Nothing but the count of unfinished writes decides: no error is reported, and
- * the write is not sent again before its carrier has been fenced. */
+ * the write is sent again only in a new session, which waits for the old one. */
 static void
 test_router_unfinished_write_ends_its_route_without_a_report(void **state)
 {
@@ -146,14 +146,12 @@ test_router_unfinished_write_ends_its_route_without_a_report(void **state)
     start_and_go_to_b();
     g = router_gate(router);
     assert_int_equal(gate_enter(g, &rq, 0), 0);
-    rq.failed_at_peer = true;
     gate_leave(g, &rq, true);
     assert_int_equal(gate_enter(g, &rq, 0), 0);
     gate_finish(g, &rq);
-    assert_int_equal(rq.route.peer, 1);
+    assert_int_equal(rq.route.peer, 0);
     assert_int_equal(count(&t.opens), 2);
-    assert_int_equal(t.asked.name.nfence, 1);
-    assert_string_equal(t.asked.name.fence[0], "2:b");
+    assert_int_equal(t.asked.name.generation, 2);
 }
 
 static void

@@ -203,29 +203,6 @@ test_route_reservations_make_suspects_no_obstacle(void **state)
     assert_true(still_right(w));
 }
 
-/* Its kernel has returned the write, so its proxy waits for nothing. */
-static void
-test_route_peer_that_failed_a_write_serves_only_after_a_fence(void **state)
-{
-    struct world *w = *state;
-    const struct config_host *hosts[SUSPECTS_MAX];
-
-    go_redirected(w, 1);
-    assert_int_equal(step(w, ROUTE_EV_PEER_LOST, SELF), OPEN);
-    leave_with(w, (struct unfinished){.writes = 2, .failed = 1});
-    assert_false(still_right(w));
-    assert_int_equal(step(w, ROUTE_EV_REFUSED, SELF), NOTHING);
-    w->now += 3600000;
-    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), NOTHING);
-
-    peers_ready(w, 7);
-    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), OPEN);
-    assert_int_not_equal(w->r.peer, 1);
-    assert_int_equal(suspects_to_fence(&w->suspects, w->r.peer, hosts), 1);
-    assert_int_equal(step(w, ROUTE_EV_OPENED, SELF), NOTHING);
-    assert_null(suspects_obstacle(&w->suspects, 1, 0));
-}
-
 /* The answer was about the predecessor's writes, and those before the query. */
 static void
 test_route_drain_newer_writes_keep_a_suspect(void **state)
@@ -311,8 +288,6 @@ main(void)
         ROUTE_TEST(test_route_drain_unknown_own_ranges_hold_everything),
         ROUTE_TEST(test_route_stray_suspect_stops_everything),
         ROUTE_TEST(test_route_reservations_make_suspects_no_obstacle),
-        ROUTE_TEST(
-            test_route_peer_that_failed_a_write_serves_only_after_a_fence),
         ROUTE_TEST(test_route_drain_newer_writes_keep_a_suspect),
         ROUTE_TEST(test_route_state_names_each_host_once),
         ROUTE_TEST(test_route_state_marks_the_unfenced_hosts),
