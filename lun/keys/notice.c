@@ -23,7 +23,7 @@
 #define READER_MS     100 /* notice_is_clearing has the lock for a moment */
 
 static bool
-path_of(char *path, const struct lun_options *opt, enum notice what,
+path_of(char *path, const char *dir, const char *lun, enum notice what,
         unsigned host)
 {
     static const char *const names[] = {[NOTICE_RECEIPT] = "receipt",
@@ -34,7 +34,7 @@ path_of(char *path, const struct lun_options *opt, enum notice what,
     char suffix[24];
 
     snprintf(suffix, sizeof suffix, "%s-%u", names[what], host);
-    return opt->rundir && slots_path(path, opt->rundir, opt->name, suffix) == 0;
+    return dir && slots_path(path, dir, lun, suffix) == 0;
 }
 
 static int
@@ -49,22 +49,24 @@ replace(const char *path, uint64_t value)
 }
 
 void
-notice_post(const struct lun_options *opt, enum notice what, unsigned host,
+notice_post(const char *dir, const char *lun, enum notice what, unsigned host,
             uint64_t value)
 {
     char path[PATH_MAX];
 
-    if (path_of(path, opt, what, host) && (!value || replace(path, value) < 0))
+    if (path_of(path, dir, lun, what, host) &&
+        (!value || replace(path, value) < 0))
         unlink(path);
 }
 
 uint64_t
-notice_read(const struct lun_options *opt, enum notice what, unsigned host)
+notice_read(const char *dir, const char *lun, enum notice what, unsigned host)
 {
     char path[PATH_MAX];
     char line[LINE_LEN + 1] = "";
-    SCOPED_FD fd =
-        path_of(path, opt, what, host) ? shared_open(path, O_RDONLY, 0) : -1;
+    SCOPED_FD fd = path_of(path, dir, lun, what, host)
+                       ? shared_open(path, O_RDONLY, 0)
+                       : -1;
 
     if (fd < 0 || read(fd, line, LINE_LEN) != LINE_LEN ||
         strncmp(line, PREFIX, strlen(PREFIX)) != 0)
@@ -73,21 +75,20 @@ notice_read(const struct lun_options *opt, enum notice what, unsigned host)
 }
 
 void
-notice_begin_clearing(const struct lun_options *opt, struct hostlock *lock)
+notice_begin_clearing(const char *dir, const char *lun, struct hostlock *lock)
 {
     if (lock->fds[0] < 0 &&
-        hostlock_open(lock, opt->rundir, NULL, opt->name, CLEARING_LOCK) == 0)
+        hostlock_open(lock, dir, NULL, lun, CLEARING_LOCK) == 0)
         (void)hostlock_exclusive(lock, clock_ms() + READER_MS);
 }
 
 bool
-notice_is_clearing(const struct lun_options *opt)
+notice_is_clearing(const char *dir, const char *lun)
 {
     struct hostlock lock;
     bool held;
 
-    if (!opt->rundir ||
-        hostlock_open(&lock, opt->rundir, NULL, opt->name, CLEARING_LOCK) < 0)
+    if (!dir || hostlock_open(&lock, dir, NULL, lun, CLEARING_LOCK) < 0)
         return false;
     held = hostlock_shared(&lock, 0) == -ETIMEDOUT;
     hostlock_close(&lock);

@@ -7,8 +7,9 @@
 #ifndef DETOUR_LUN_KEYS_NOTICE_H
 #define DETOUR_LUN_KEYS_NOTICE_H
 
+#include <stdint.h>
+
 #include "common/file/hostlock.h"
-#include "lun/lun.h"
 
 enum notice {
     /* LUN@.receipt-HOST: a fence of that host has completed.  For this host, the
@@ -25,18 +26,18 @@ enum notice {
     NOTICE_CARRIED,
 };
 
-/* notice_post - a value of 0 withdraws the notice.
+/* notice_post - a value of 0 withdraws the notice.  dir may be NULL.
  * notice_read - returns: 0 if there is none */
-void notice_post(const struct lun_options *opt, enum notice what, unsigned host,
-                 uint64_t value);
-uint64_t notice_read(const struct lun_options *opt, enum notice what,
+void notice_post(const char *dir, const char *lun, enum notice what,
+                 unsigned host, uint64_t value);
+uint64_t notice_read(const char *dir, const char *lun, enum notice what,
                      unsigned host);
 
 /* notice_begin_clearing - this process is ending the host's old writes, until
  * hostlock_close.  Does nothing if lock is open.
  * notice_is_clearing - is any process doing so? */
-void notice_begin_clearing(const struct lun_options *opt,
+void notice_begin_clearing(const char *dir, const char *lun,
                            struct hostlock *lock);
-bool notice_is_clearing(const struct lun_options *opt);
+bool notice_is_clearing(const char *dir, const char *lun);
 
 #endif

@@ -26,13 +26,6 @@
 
 /* ---- writes that this host has carried ----------------------------------- */
 
-static struct lun_options
-notices_of(const struct share *s)
-{
-    return (struct lun_options){.rundir = s->hosts->rundir,
-                                .name = s->config->name};
-}
-
 /* The newer of this process's and its predecessor's. */
 static struct lun_doubt
 doubt_locked(const struct share *s, const struct lun_status *st)
@@ -43,13 +36,13 @@ doubt_locked(const struct share *s, const struct lun_status *st)
 void
 share_carried_save_locked(struct share *s, const struct lun_status *st)
 {
-    const struct lun_options opt = notices_of(s);
     struct lun_doubt d = doubt_locked(s, st);
     bool recent = d.since_ms && clock_ms() < d.since_ms + OUTLIVED_MS;
     uint64_t key = recent ? d.key : 0;
 
     if (key != s->carried.saved_key)
-        notice_post(&opt, NOTICE_CARRIED, s->hosts->self->number, key);
+        notice_post(s->hosts->rundir, s->config->name, NOTICE_CARRIED,
+                    s->hosts->self->number, key);
     s->carried.saved_key = key;
 }
 
@@ -185,8 +178,8 @@ report_carriers_locked(const struct share *s)
 void
 share_carried_init(struct share *s)
 {
-    const struct lun_options opt = notices_of(s);
-    uint64_t key = notice_read(&opt, NOTICE_CARRIED, s->hosts->self->number);
+    uint64_t key = notice_read(s->hosts->rundir, s->config->name,
+                               NOTICE_CARRIED, s->hosts->self->number);
     char path[PATH_MAX];
 
     s->carried.began_ms = clock_ms();

@@ -156,7 +156,8 @@ list_keys(struct block *b, struct key_actions *x, uint64_t key,
 static int
 read_files(const struct block *b, struct key_result *r)
 {
-    uint64_t receipt = notice_read(b->opt, NOTICE_RECEIPT, b->host_number);
+    uint64_t receipt = notice_read(b->opt->rundir, b->opt->name, NOTICE_RECEIPT,
+                                   b->host_number);
     int err = ledger_read(b->opt, &r->ledger);
     struct hostlock record;
 
@@ -321,14 +322,15 @@ void
 key_post_receipt(const struct block *b, uint64_t key)
 {
     if (key)
-        notice_post(b->opt, NOTICE_RECEIPT, b->host_number, key);
+        notice_post(b->opt->rundir, b->opt->name, NOTICE_RECEIPT,
+                    b->host_number, key);
 }
 
 /* A fence of single paths aborts the key and uses it again. */
 static void
 promise(const struct block *b, uint64_t key, bool ordered)
 {
-    notice_post(b->opt, NOTICE_PROMISE, b->host_number,
+    notice_post(b->opt->rundir, b->opt->name, NOTICE_PROMISE, b->host_number,
                 ordered && !b->wants_path_fence ? key : 0);
 }
 
