@@ -327,16 +327,17 @@ gate_leave(struct gate *g, struct gate_request *rq, bool dirty)
 }
 
 /* A latency counts until a request that is just as slow could have renewed it.
- */
+ * A shorter one that counts for longer replaces it, or both would end together. */
 static void
 note_latency_locked(struct gate *g, uint64_t entered_ms, uint64_t now_ms)
 {
     uint64_t took_ms = now_ms - entered_ms;
+    uint64_t until_ms = now_ms + 2 * took_ms;
 
-    if (took_ms < g->took_ms && now_ms < g->took_until_ms)
+    if (until_ms < g->took_until_ms)
         return;
     g->took_ms = took_ms;
-    g->took_until_ms = now_ms + 2 * took_ms;
+    g->took_until_ms = until_ms;
 }
 
 uint64_t

@@ -501,11 +501,28 @@ test_gate_finished_write_wakes_only_its_followers(void **state)
     gate_finish(g, &trims[1]);
 }
 
+static void
+test_gate_slow_request_outlasts_an_older_slower_one(void **state)
+{
+    struct gate *g = *state;
+    struct gate_request slow = a_write(0, 4096);
+
+    open_local(g);
+    g->took_ms = 15000;
+    g->took_until_ms = clock_ms() + 5000;
+    assert_int_equal(gate_try(g, &slow, 0), 0);
+    slow.entered_ms -= 10000;
+    gate_finish(g, &slow);
+    assert_true(gate_latency_ms(g) >= 10000);
+    assert_true(g->took_until_ms >= slow.entered_ms + 30000);
+}
+
 int
 main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_gate_finished_write_wakes_only_its_followers),
+        TEST(test_gate_slow_request_outlasts_an_older_slower_one),
         TEST(test_gate_holds_until_it_is_opened),
         TEST(test_gate_each_opening_has_its_own_serial),
         TEST(test_gate_limit_includes_a_stall_of_the_route),
