@@ -31,13 +31,12 @@ is_claimed(const char *disk)
 static bool
 is_of(dev_t rdev, const char *disk)
 {
-    char path[64], place[512], *word;
-    ssize_t n;
+    char path[64], place[512] = "", *word;
 
     snprintf(path, sizeof path, "/sys/dev/block/%u:%u", major(rdev),
              minor(rdev));
-    n = readlink(path, place, sizeof place - 1);
-    place[n > 0 ? n : 0] = '\0';
+    if (readlink(path, place, sizeof place - 1) < 0)
+        return false;
     for (word = strtok(place, "/"); word; word = strtok(NULL, "/"))
         if (strcmp(word, disk) == 0)
             return true;
