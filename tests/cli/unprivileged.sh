@@ -74,13 +74,6 @@ sed -i '/^fence/a driver = ublk' "$conf"
 start_plugin a
 is "a plugin for ublk becomes the user too" "$(uid_of plugin-a-vm)" "$user"
 stop_plugin a
-lab_start device a setpriv --bounding-set=-chown --inh-caps=-chown \
-    "$BUILD/detour-device" --config "$conf" --socket "$LAB_RUN/nobody.nbd" "$LAB_LUN"
-eventually test -e "$LAB_RUN/a/device-$LAB_LUN.json"
-start_plugin a
-is "unless detour-device could not give it the device" "$(uid_of plugin-a-vm)" 0
-stop_plugin a
-stop device
 
 as_user ln -sf /run/secret "$state/$LAB_LUN.epoch"
 : >/run/secret

@@ -88,7 +88,7 @@ if [[ -e /usr/lib/ocf/lib/heartbeat/ocf-rarun ]]; then
     check "and the monitor of ocf:detour:lun" agent monitor
     check "and its stop" agent stop
 fi
-check_fails "--check does not" "standby_peer" \
+check_fails "--check does not" "detour.conf:[0-9]*: no such key" \
     "$BUILD/detour-proxy" --check --config "$conf"
 stop_proxy a
 rm "$LAB_RUN/a/last-good-config" # as after a reboot
