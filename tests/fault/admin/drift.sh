@@ -158,7 +158,7 @@ case_removed_plugin() {
 }
 
 case_typo() {
-    drifts "echo 'fense = pr' >>/etc/detour/detour.conf" fense "sed -i /^fense/d /etc/detour/detour.conf"
+    drifts "echo 'fense = pr' >>/etc/detour/detour.conf" 'detour.conf:[0-9]' "sed -i /^fense/d /etc/detour/detour.conf"
 }
 
 case_new_key() {

@@ -104,11 +104,17 @@
   failed_when: false
   run_once: true
 
+# detourctl names an unknown key only by its line, of a file that the user never sees.
 - name: Report what detourctl refuses
+  vars:
+    lines: "{{ lookup('ansible.builtin.template', 'detour.conf.j2', template_vars={'detour_with_absent': true}).splitlines() }}"
   ansible.builtin.fail:
     msg: >-
       The inventory gives an invalid detour.conf:
-      {{ detour_parsed.stderr | default(detour_parsed.msg, true) | regex_replace('/dev/stdin(:[0-9]+)?: ', '') }}
+      {% for error in (detour_parsed.stderr | default(detour_parsed.msg, true)).splitlines() -%}
+      {% for number in error | regex_findall('^/dev/stdin:([0-9]+): no such key') -%}
+      {{ lines[number | int - 1].split('=')[0] | trim }}: {% endfor -%}
+      {{ error | regex_replace('/dev/stdin(:[0-9]+)?: ', '') }}. {% endfor %}
   run_once: true
   when: detour_parsed.rc != 0
 
