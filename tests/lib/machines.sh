@@ -32,7 +32,9 @@ machine_build() {
     local root=$MACHINE_CACHE/builder
     rm -rf --one-file-system "$root" "$1" && cp -a "$MACHINE_CACHE/root" "$root" &&
         git clone --quiet --bare --depth=2 "file://$LAB_TOP" "$root/detour.git" &&
-        echo 'APT::Get::Assume-Yes "true";' >"$root/etc/apt/apt.conf.d/yes" &&
+        # apt fetches GCC 16 from the mirror with this machine's settings.
+        { apt-config dump | grep -E '^Acquire::(Check-|https?::Proxy)'
+            echo 'APT::Get::Assume-Yes "true";'; } >"$root/etc/apt/apt.conf.d/yes" &&
         machine_chroot "$root" env -u BUILD -u MAKEFLAGS -u SANITIZE sh -ec "
             apt-get --quiet --no-install-recommends install gcc make git
             git clone file:///detour.git /detour
