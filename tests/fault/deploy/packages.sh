@@ -53,7 +53,7 @@ machine b sed -i.good 's/^fence/fenze/' /etc/detour/detour.conf
 for unit in detour-proxy "detour-plugin@$LAB_LUN" detour-health; do
     check_fails "a refused reload of $unit fails" '' machine b systemctl reload "$unit"
     check "it keeps running, and systemctl status has the reason" eventually machine b sh -c \
-        "systemctl is-active $unit && systemctl status --full $unit | grep fenze"
+        "systemctl is-active $unit && systemctl status --full $unit | grep 'detour.conf:[0-9]*: no such key'"
 done
 machine b mv /etc/detour/detour.conf{.good,}
 check "the corrected file is loaded" machine b systemctl reload \
