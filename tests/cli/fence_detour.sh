@@ -228,4 +228,5 @@ if [[ -e $schema ]] && command -v xmllint >/dev/null; then
 else
     diag "the schema is not looked at: no fence-agents, or no xmllint"
 fi
+check "it runs without PATH, as under pcs 0.12" env -i "$TOP/deploy/fence_detour" -o metadata
 tap_end
