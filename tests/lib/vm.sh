@@ -101,6 +101,13 @@ vm_initramfs() {
         -p "$BUILD/tests/tools/guestload:/bin/guestload"
 }
 
+# QEMU 9.2 has added reconnect-ms, and 10.2 has removed reconnect.
+vm_chardev_reconnect() {
+    local version
+    version=$("$GUEST_QEMU" --version | grep -oEm 1 '[0-9]+\.[0-9]+' | head -n 1)
+    if printf '%s\n' 9.2 "$version" | sort -CV; then echo reconnect-ms=1000; else echo reconnect=1; fi
+}
+
 # vm_launch VM HOST [QEMU-OPTION...] - a QEMU for it on that host.
 vm_launch() {
     local vm=$1 host=$2 name=qemu-$1-$2 pipe=$LAB_RUN/vm-$1-$2 disk
@@ -112,7 +119,7 @@ vm_launch() {
         -device "virtio-blk-pci,drive=disk")
     # It gets the whole LUN, so this is only for VM 1.
     [[ ! ${LAB_VHOST-} ]] ||
-        disk=(-chardev "socket,id=disk,path=$LAB_RUN/$host/vm.vhost,reconnect=1" -smp 2
+        disk=(-chardev "socket,id=disk,path=$LAB_RUN/$host/vm.vhost,$(vm_chardev_reconnect)" -smp 2
             -device "vhost-user-blk-pci,chardev=disk,num-queues=2")
     rm -f "$pipe".*
     mkfifo "$pipe".{qmp,load}.{in,out}
