@@ -94,7 +94,7 @@ static const struct command {
               "redirect vmstore h2 --for 30m", "for maintenance"}},
     {"return", ctl_order_return, 1, 1, PLUGINS, false,
      .help = {"LUN", "fail back to the local paths", "return vmstore", NULL}},
-    {"drill", ctl_drill, 1, 2, JSON | YES, false,
+    {"drill", ctl_drill, 1, 2, JSON | YES | DRY_RUN, false,
      .help = {"LUN [PEER]", "rehearse a failover, with a real fence",
               "drill vmstore", NULL}},
     {"drain", ctl_order_drain, 0, 1, PROCESSES | FORCE | WAIT, false,

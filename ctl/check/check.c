@@ -212,13 +212,17 @@ describe_luns(struct check *k)
                                          [KEPT_CHANGED] = "changed",
                                          [KEPT_FIT] = "fit",
                                          [KEPT_UNFIT] = "unfit"};
+    static const char *const aborts[] = {[QUIRK_ABORTS_UNKNOWN] = "unknown",
+                                         [QUIRK_ABORTS_DROPPED] = "dropped",
+                                         [QUIRK_ABORTS_ANSWERED] = "answered"};
     struct users *users = users_create(k->sysroot);
 
     k->described = json_array();
     for (const struct check_lun *l = k->luns; l < k->luns + k->nluns; l++)
         json_array_append_new(k->described,
-                              json_pack("{ss ss so}", "lun", l->config->name,
-                                        "array", proofs[l->proof], "users",
+                              json_pack("{ss ss ss so}", "lun", l->config->name,
+                                        "array", proofs[l->proof], "aborts",
+                                        aborts[l->aborts], "users",
                                         users_of(users, l->config->device)));
     users_destroy(users);
 }

@@ -10,6 +10,7 @@
 
 #include "common/config/config.h"
 #include "lun/disk/kept.h"
+#include "lun/disk/quirk.h"
 #include "lun/lun.h"
 
 /* The shortest timeout of a guest's disk: docs/attaching-vms.md. */
@@ -48,6 +49,7 @@ struct check_lun {
     char reserved_as[LUN_ID_MAX]; /* the LUN that its keys go to; or "" */
     uint64_t size;                /* 0: not known */
     enum kept_state proof;        /* of its array; only with dry_run */
+    enum quirk_aborts aborts;     /* likewise */
     /* known after check_processes */
     enum check_stage stage;
     bool has_standby; /* a plugin reports a ready peer */
@@ -62,14 +64,14 @@ struct check {
     /* The host's kernel brings some LUN's I/O to the array.  (Otherwise all are
      * files, or iSCSI targets of our own.) */
     json_t *findings;
-    json_t *seen;    /* the findings as keys; NULL: repeats are kept */
-    json_t *to_save; /* an array of [level, finding]; or NULL */
+    json_t *seen;           /* the findings as keys; NULL: repeats are kept */
+    json_t *to_save;        /* an array of [level, finding]; or NULL */
     const json_t *accepted; /* of accepted_load; or NULL */
     const char *part;       /* the one that runs */
     json_t *incomplete; /* a list of the parts with a failed look-up; or NULL */
     bool blind;         /* a look-up has failed that several parts rely on */
-    bool dry_run; /* detour is not set up on this host yet */
-    json_t *described; /* with dry_run: "luns" of the JSON output */
+    bool dry_run;       /* detour is not set up on this host yet */
+    json_t *described;  /* with dry_run: "luns" of the JSON output */
     unsigned problems, warnings;
 };
 

@@ -434,8 +434,12 @@ judge_device(struct check *k, struct check_lun *lun, const struct found *d)
     memcpy(lun->id, d->id, sizeof lun->id);
     memcpy(lun->reserved_as, d->lun, sizeof lun->reserved_as);
     lun->size = d->size;
-    if (k->dry_run && d->array.vendor[0])
-        lun->proof = kept_read(k->config->statedir, &d->array).state;
+    if (k->dry_run && d->array.vendor[0]) {
+        struct kept_proof proof = kept_read(k->config->statedir, &d->array);
+
+        lun->proof = proof.state;
+        lun->aborts = quirk_aborts(&d->array, &proof);
+    }
     if (l->wwid && !identity_is(l->wwid, d->id))
         check_add(k, CHECK_PROBLEM, l->name,
                   "Correct device or wwid. Until then, detour does not use the "

@@ -456,7 +456,7 @@ plan(struct drill *d, json_t *peers)
     if ((rival = drill_peers_take_turn(d->c->config, d->lun, &d->lock)))
         return fail(d, rival);
     d->fences = field_is(reservation, "state", "reserved");
-    if (!d->fences || !fence_resets(d, plugin))
+    if (d->c->dry_run || !d->fences || !fence_resets(d, plugin))
         return true;
     fputs("On this array each fence needs a LUN RESET, which can pause the VMs "
           "of all hosts for 30 s or more.\n",
@@ -492,6 +492,7 @@ ctl_drill(struct ctl *c)
                       .unwritten = unwritten,
                       .lock = -1};
     int result = CTL_CANNOT;
+    bool is_only_planned = false;
 
     c->config = config_load_text(c->config_file, stderr);
     if (!c->config)
@@ -501,7 +502,9 @@ ctl_drill(struct ctl *c)
     if (!d.lun)
         return ctl_fail(c, "%s has no LUN %s", c->config_file, c->lun);
     if (plan(&d, peers)) {
-        for (size_t i = 0; (d.peer = text_at(peers, i)); i++)
+        is_only_planned = c->dry_run;
+        for (size_t i = 0; !is_only_planned && (d.peer = text_at(peers, i));
+             i++)
             if (!rest(&d, 0) || !peer_may_write(&d) ||
                 !await(&d, may_begin, in_s(NEWS_S)) || !run_round(&d))
                 break;
@@ -512,14 +515,17 @@ ctl_drill(struct ctl *c)
         ctl_dump(
             stdout,
             json_pack("{ss ss ss? sb so? sO sI sO}", "lun", c->lun, "result",
-                      results[result], "reason", d.error[0] ? d.error : NULL,
-                      "fence", d.fences, "longest_wait_ms",
+                      is_only_planned ? "possible" : results[result], "reason",
+                      d.error[0] ? d.error : NULL, "fence", d.fences,
+                      "longest_wait_ms",
                       d.error[0] ? NULL : json_integer((json_int_t)d.wait_ms),
                       "steps", steps, "writes", (json_int_t)d.writes,
                       "peers_without_writes", unwritten),
             JSON_INDENT(2));
     else if (d.error[0])
         printf("%s: drill %s: %s\n", c->lun, results[result], d.error);
+    else if (is_only_planned)
+        printf("%s: a drill is possible; nothing was changed\n", c->lun);
     else
         print_pass(&d);
     return result;

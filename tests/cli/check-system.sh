@@ -507,6 +507,6 @@ is "--dry-run tells faults from warnings, and leaves out what the set-up will ch
     "$(jq -c '[.findings[] | select(.text | test("panic|dirty|no_path_retry|In use")) | [.name, .fault]]' <<<"$result")" \
     '[["dirty-ratio",null],["hung-task-panic",true]]'
 is "it lists each LUN's array and users" "$(jq -c .luns <<<"$result")" \
-    '[{"lun":"vmstore","array":"untested","users":["volume vg-disk"]}]'
+    '[{"lun":"vmstore","array":"untested","aborts":"unknown","users":["volume vg-disk"]}]'
 
 tap_end

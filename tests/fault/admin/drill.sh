@@ -53,7 +53,10 @@ ctl c drain >&2
 eventually peer_says a c draining
 check_fails "and a cluster with a drained peer" 'refused.*not ready' drill b
 is "with status 2" "$(drill >&2; echo $?)" 2
+check_fails "also in a dry run" 'refused.*not ready' drill --dry-run
 ctl c undrain >&2
+eventually is_calm
+is "a dry run only looks for such reasons" "$(drill --json --dry-run | jq -r .result)" possible
 is "none of these has fenced" "$(preempts)" "$count"
 
 eventually is_calm
