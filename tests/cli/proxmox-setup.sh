@@ -33,7 +33,7 @@ check_fails "a node without a peer stops the set-up" 'n2: .*no peer is ready' at
 is "before any volume has moved, or LVM sees a duplicate" "$(moved)$(find "$CLUSTER"/n?/dev/detour -type f)" ""
 rm "$CLUSTER/n2/peers"
 is "the firewall's rules come first" "$(grep -A1 RULES "$CLUSTER/pve/firewall/cluster.fw" | tail -1)" \
-    "IN ACCEPT -source 10.0.1.0/24 -p tcp -dport 10810,10811 # detour-proxmox"
+    "IN ACCEPT -source 10.0.1.0/24 -p tcp -dport 10810,10811,10812 # detour-proxmox"
 check_fails "other networks are refused now" 'already uses' at n1 "${SETUP[@]}" --network 10.0.0.0/24
 
 FAIL='n1 detourctl.* init --yes' check_fails "init can fail" 'n1: .*it broke' at n1 "${SETUP[@]}" --yes

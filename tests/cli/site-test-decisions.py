@@ -8,9 +8,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from unittest import mock
 
-from site_test import agent, changes, instance, spare, steps
+from site_test import agent, changes, hosts, instance, plugins, report, spare, steps, watch
 from site_test.spare import MIB
-from site_test.system import Problem, run
+from site_test.system import Json, Problem, run
 
 DIR = Path(sys.argv.pop())
 LOADED = (DIR / "loaded").read_bytes()
@@ -83,7 +83,7 @@ class Decisions(unittest.TestCase):
         for section, key in ("cluster", "number"), ("self", "rundir"), ("self", "statedir"):
             self.assertNotEqual(second[section][key], installed[section][key])
         (keys,) = instance.sections(second, "lun").values()
-        self.assertEqual([keys[k] for k in ("io_timeout", "queue_limit", "readonly", "reconnect")], ["3s", "0s", "no", "no"])
+        self.assertEqual([keys[k] for k in ("io_timeout", "queue_limit", "readonly", "reconnect")], ["3s", "0s", "no", "yes"])
         self.assertEqual(keys["failback_after"], "10s")
         self.assertTrue(instance.is_own_key("de707a0003000001", installed, ["h1", "h3"]))
         self.assertFalse(instance.is_own_key("de707a0002000001", installed, ["h1", "h3"]))
@@ -104,6 +104,88 @@ class Decisions(unittest.TestCase):
         self.assertRaises(steps.Failure, steps.judge, {"status": 1, "output": "blockcheck: FAILED: 2 errors"}, "")
         for status, output in (0, ""), (-9, ok), (2, "blockcheck: FAILED: no memory"):
             self.assertRaises(Problem, steps.judge, {"status": status, "output": output}, "")
+
+    def test_a_node_of_proxmox_is_reached_by_its_address_and_its_own_key(self) -> None:
+        (DIR / "nodes/n2").mkdir(parents=True)
+        (DIR / "nodes/n2/ssh_known_hosts").touch()
+        (DIR / ".members").write_text('{"nodelist": {"n2": {"ip": "192.0.2.2"}, "n3": {"online": 0}}}')
+        words = hosts.destination("n2", DIR)
+        self.assertEqual(words[-1], "root@192.0.2.2")
+        self.assertLessEqual({"-oHostKeyAlias=n2", f"-oUserKnownHostsFile={DIR}/nodes/n2/ssh_known_hosts"}, set(words))
+        self.assertEqual(hosts.destination("n3", DIR), ["root@n3"])
+        self.assertEqual(hosts.destination("n2", DIR / "missing"), ["root@n2"])
+
+    def test_a_login_that_hangs_is_reported_and_ended(self) -> None:
+        host = hosts.Host("h2", ["sh", "-c", "sleep 600"])
+        with mock.patch.object(hosts, "LOGIN_S", 0.1):
+            self.assertRaisesRegex(Problem, "h2: the login did not complete", host.call, "hello")
+        hosts.finish([host])
+        self.assertLess(host.process.wait(30), 0)
+
+
+def status(phase: str = "local", paths: str = "good good", **changed: Json | list[Json]) -> Json:
+    """Of a plugin with an old pause of 90 s, and an old error."""
+    result: Json = {
+        "lun": "data",
+        "pid": 7,
+        "route": {"phase": phase, "reason": "a reason", "peer": "h2", "changes": int(phase != "local")},
+        "lun_status": {
+            "verdict": {"state": "good" if "good" in paths else "lost"},
+            "probe": {"stuck": 0},
+            "paths": [{"state": state} for state in paths.split()],
+        },
+        "queue": {"stall_ms": 0, "longest_stall_ms": 90000},
+        "errors": {"count": 1, "operation": "write", "error": "EIO"},
+        "incidents": [{"time": 5, "longest_wait_ms": 90000}],
+        "latency": [{"count": 2, "buckets": [[1000, 1], [1000000, 1], [5000000, 1]]}],
+    }
+    return result | changed
+
+
+def watched(*later: Json) -> watch.Watch:
+    result = watch.Watch()
+    for each in status(), *later:
+        result.update("h1", {"plugin-data-main": plugins.sample(each, 10)})
+    return result
+
+
+class RealLuns(unittest.TestCase):
+    def row(self, *later: Json) -> str:
+        return " ".join(report.luns_table(watched(*later)).splitlines()[1].split())
+
+    def test_earlier_trouble_does_not_count(self) -> None:
+        self.assertEqual((watched().failure(), watched().disturbance(), watched().missed_failover(["h1"])), ("", "", ""))
+        self.assertEqual(self.row(), "h1 data no I/O local 0")
+
+    def test_a_row_has_the_pause_and_the_route_of_a_failover(self) -> None:
+        failover = status("redirected", incidents=[{"time": 11, "longest_wait_ms": 1200}])
+        self.assertEqual(self.row(failover, status()), "h1 data 1.2 s through h2 0")
+
+    def test_a_pause_between_two_samples_shows_in_the_histogram(self) -> None:
+        latency = [{"count": 4, "buckets": [[1000, 2], [1000000, 2], [5000000, 3]]}]
+        self.assertEqual(self.row(status(latency=latency)), "h1 data under 5.0 s local 0")
+
+    def test_an_error_a_long_wait_and_a_restart_fail(self) -> None:
+        for later in (
+            status(errors={"count": 2}),
+            status("queueing", queue={"stall_ms": 62000, "longest_stall_ms": 90000}),
+            status(incidents=[{"time": 11, "longest_wait_ms": 62000}]),
+            status() | {"pid": 8},
+        ):
+            self.assertIn("LUN data on h1", watched(later).failure())
+
+    def test_an_idle_lun_must_fail_over_too(self) -> None:
+        for later in status("queueing"), status("local", "failed failed"):
+            self.assertIn("LUN data on h1 did not fail over", watched(later).missed_failover(["h1"]))
+        self.assertEqual(watched(status("redirected", "failed failed")).missed_failover(["h1"]), "")
+
+    def test_a_new_route_or_a_stall_is_a_disturbance(self) -> None:
+        for later in status("redirected"), status(queue={"stall_ms": 5000, "longest_stall_ms": 90000}):
+            self.assertIn("LUN data on h1", watched(later).disturbance())
+
+    def test_a_fault_lasts_until_every_path_is_back(self) -> None:
+        self.assertEqual(changes.lacking_paths({"p": 2}, {"p": status(paths="good failed")}), ["LUN data has 1 of its 2 paths"])
+        self.assertEqual(changes.lacking_paths({"p": 1}, {"p": status(paths="good failed")}), [])
 
 
 unittest.main()

@@ -12,6 +12,7 @@ use Detour::Config qw(names_in);
 use Detour::Nodes qw(read_file);
 
 my $FILE = '/etc/pve/firewall/cluster.fw';
+my $SITE_TEST_PORT = 10812;
 my $MARK = '# detour-proxmox';
 my $OUR_RULE = qr/^\|?(?:IN|OUT) .*\Q$MARK\E\h*\r?(?:\n|\z)/m;
 
@@ -23,7 +24,7 @@ sub missing_rules {
     my ($config, @networks) = @_;
     my $text = read_file($FILE) // return;
     my $ports = join ',', uniq((map { $config->{"host $_"}{port} } names_in($config, 'host')),
-        $config->{health}{port});
+        $config->{health}{port}, $SITE_TEST_PORT);
     my @kinds = ('IN ACCEPT -source', $text =~ /^\h*policy_out:\h*(DROP|REJECT)/mi ? 'OUT ACCEPT -dest' : ());
 
     return grep { $text !~ /^\Q$_\E\s/m }

@@ -3,7 +3,7 @@
 
 A request is a line of JSON on standard input: [METHOD, ARGUMENT...].  The reply is a line with
 {"result": ...} or {"problem": TEXT}.  An empty line is a heartbeat.  After the agent, the
-clean-up prints {"left": [TEXT...]}.
+clean-up prints {"complaint": TEXT} for each failure, and at its end {"left": [TEXT...]}.
 """
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from . import changes, instance
+from . import changes, instance, plugins
 from .spare import CHUNK, EDGE, LOADS, MIB, Spare, same_identity
-from .system import HOME, NAME, RUN, Json, Problem, attempt, attribute, run
+from .system import HOME, NAME, RUN, Json, Problem, attempt, attribute, run, run_json
 
 LEASE_S = 30  # without a heartbeat, until systemd kills the agent
 CLEAN_UP_S = 900
@@ -39,11 +39,7 @@ def digest() -> str:
 
 def installed_status() -> list[Json]:
     """The answers of the installed plugins and proxy."""
-    output = attempt("detourctl", "--json", "status")[1]
-    try:
-        processes = json.JSONDecoder().raw_decode(output, output.index("{"))[0]["processes"]
-    except (ValueError, KeyError) as error:
-        raise Problem(f"detourctl status failed: {output}") from error
+    processes = run_json("detourctl", "--json", "status", key="processes")
     return [process["answer"] for process in processes if process.get("answer")]
 
 
@@ -73,6 +69,7 @@ class Agent:
 
     def hello(self) -> Json:
         self.installed = instance.installed_config()
+        self.rundir = Path(self.installed["self"]["rundir"].strip('"'))
         return {
             "digest": digest(),
             "host": self.installed["self"]["host"],
@@ -91,7 +88,7 @@ class Agent:
     def survey(self, wwid: str, hosts: list[str], port: int, settings: dict[str, str]) -> Json:
         """Raises Problem unless this host may take part."""
         self.spare = Spare(wwid)
-        self.changes = changes.Changes(host=self.installed["self"]["host"], hosts=hosts)
+        self.changes = changes.Changes(host=self.installed["self"]["host"], hosts=hosts, rundir=str(self.rundir))
         self._require_unserved()
         if users := self.spare.users():
             raise Problem(f"{self.spare.device} is in use by {', '.join(users)}")
@@ -117,7 +114,15 @@ class Agent:
             "system": run("sh", "-c", '. /etc/os-release && echo "$PRETTY_NAME, Linux $(uname -r)"'),
             "version": run("detourctl", "--version").split()[1],
             "proofs": instance.proofs(self.installed),
+            "aborts": instance.aborts(),
+            "peers": {status["lun"]: len(status["peers"]) for status in plugins.statuses(self.rundir).values()},
         }
+
+    def require_drill(self, lun: str) -> None:
+        """A LUN has one drill at a time, so the hosts must take turns."""
+        drill = run_json("detourctl", "--json", "drill", "--dry-run", lun)
+        if drill["result"] != "possible":
+            raise Problem(f"detourctl drill refuses the LUN {lun}: {drill['reason']}")
 
     def _require_unserved(self) -> None:
         identities = [
@@ -149,19 +154,15 @@ class Agent:
         if offset is not None:
             kind = attempt("blkid", "--probe", "--output=value", "--match-tag=TYPE", "--match-tag=PTTYPE", self.spare.device)
             named = f" ({kind[1].split()[0]})" if kind[0] == 0 and kind[1] else ""
-            raise Problem(f"{self.spare.device} holds data{named} at byte {offset}; the test needs a LUN that reads as zeroes")
-
-    def array_drops_commands(self) -> bool:
-        """Does the array of one of the host's LUNs leave aborted commands unanswered?"""
-        output = attempt("detourctl", "--json", "check")[1]
-        with suppress(ValueError, KeyError):
-            findings = json.JSONDecoder().raw_decode(output, output.index("{"))[0]["findings"]
-            return any(finding.get("name") == "silent-reset" for finding in findings)
-        raise Problem(f"detourctl check failed: {output}")
+            raise Problem(
+                f"{self.spare.device} holds data{named} at byte {offset}; the test needs a LUN that reads as zeroes. "
+                f"If nobody needs that data, erase it with blkdiscard --force --zeroout {self.spare.device}"
+            )
 
     # ---- the test -------------------------------------------------------------------
 
     def start(self) -> None:
+        self.began = time.time()
         self.changes.wwid = self.spare.wwid
         self.changes.queued = self.spare.queues()
         self.changes.save()
@@ -173,11 +174,13 @@ class Agent:
         self.changes.run_command("--restore", command)
 
     def status(self) -> Json:
-        return {process: instance.status(process) for process in ("plugin", "proxy")}
+        """Of the test's processes, and in "vms" the samples of the installed plugins."""
+        samples = {name: plugins.sample(status, self.began) for name, status in plugins.statuses(self.rundir).items()}
+        return {"plugin": instance.status("plugin"), "proxy": instance.status("proxy"), "vms": samples}
 
-    def longest_wait_ms(self) -> int:
-        """Of a request of this host's VMs."""
-        return max((answer["queue"].get("oldest_ms") or 0 for answer in installed_status() if "queue" in answer), default=0)
+    def count_paths(self) -> None:
+        """Before a fault.  It is over when these paths are back."""
+        self.changes.count_paths()
 
     def take_offline(self, count: int | None, limit_s: float) -> None:
         """That many paths of the spare LUN, or all."""
@@ -192,8 +195,9 @@ class Agent:
 
     def restore(self) -> None:
         self.changes.restore_paths()
-        self.changes.save()
         self.cut_until = None
+        self.changes.await_paths()
+        self.changes.end_fault()
 
     def crash(self, process: str) -> None:
         instance.crash(process)
@@ -271,13 +275,17 @@ def clean_up() -> int:
     syslog.openlog(NAME)
     left = []
 
+    def send(**message: object) -> None:
+        with suppress(OSError):  # the command may be gone
+            os.write(1, f"\n{json.dumps(message)}\n".encode())
+
     def complain(text: str) -> None:
         syslog.syslog(syslog.LOG_ERR, text)
         left.append(text)
+        send(complaint=text)
 
     changes.undo(complain)
-    with suppress(OSError):  # the command may be gone
-        os.write(1, f"\n{json.dumps({'left': left})}\n".encode())
+    send(left=left)
     return 0
 
 

@@ -8,27 +8,39 @@ import json
 import os
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-from . import instance
+from . import instance, plugins
 from .spare import Spare
-from .system import RUN, Problem, attempt, attribute, run
+from .system import RUN, Json, Problem, attempt, attribute, run
 
 RECORD = RUN / "changes.json"
 RESTORE_TRIES = 3
+PATHS_S = 90  # for the logins and multipath's checker, after a restore
+NOTICE_S = 15  # a path that was cut can look good for this long
 TURN_S = 8  # for one host to release the LUN, before the next one tries
 RELEASE_S = 120  # for the paths to return, and for the other hosts to stop
+
+
+def lacking_paths(former: dict[str, int], statuses: dict[str, Json]) -> list[str]:
+    """A text for each LUN with fewer paths than before."""
+    counts = ((status["lun"], plugins.good_paths(status), former.get(name, 0)) for name, status in statuses.items())
+    return sorted({f"LUN {lun} has {now} of its {before} paths" for lun, now, before in counts if now < before})
 
 
 @dataclass
 class Changes:
     host: str = ""
     hosts: list[str] = field(default_factory=list)
+    rundir: str = ""  # of the installed detour
     wwid: str = ""  # set once the test may have written to that LUN
     queued: bool = False  # its multipath device queued I/O without paths
     offline: list[str] = field(default_factory=list)  # the state files of SCSI disks
     restore: str = ""  # the user's command, while it is due
+    paths: dict[str, int] = field(default_factory=dict)  # during a fault: the good ones before it, by plugin
+    noticed_at: float = 0  # on the monotonic clock: when the plugins will have noticed a cut
 
     def save(self) -> None:
         new = RECORD.with_suffix(".new")
@@ -37,6 +49,13 @@ class Changes:
         new.rename(RECORD)
 
     # ---- paths ----------------------------------------------------------------
+
+    def statuses(self) -> dict[str, Json]:
+        return plugins.statuses(Path(self.rundir), instance.SOCKETS)
+
+    def count_paths(self) -> None:
+        self.paths = {name: plugins.good_paths(status) for name, status in self.statuses().items()}
+        self.save()
 
     def take_offline(self, states: list[Path]) -> None:
         """A disk that is not running is left alone, and so stays as it is afterwards."""
@@ -53,6 +72,7 @@ class Changes:
 
     def cut(self, option: str, command: str, restore: str) -> None:
         self.restore = restore
+        self.noticed_at = time.monotonic() + NOTICE_S
         self.save()
         self.run_command(option, command)
 
@@ -68,18 +88,34 @@ class Changes:
             raise Problem("; ".join(failed))
         if self.restore:
             self.run_command("--restore", self.restore)
-        self.offline, self.restore = [], ""
+
+    def await_paths(self) -> None:
+        """A command can succeed and restore nothing: ip link does not bring static routes back."""
+        time.sleep(max(0, self.noticed_at - time.monotonic()))
+        end = time.monotonic() + PATHS_S
+        while lacking := lacking_paths(self.paths, self.statuses()):
+            if time.monotonic() > end:
+                raise Problem(f"{PATHS_S} s after the fault, {', '.join(lacking)}")
+            time.sleep(1)
+
+    def end_fault(self) -> None:
+        self.offline, self.restore, self.paths = [], "", {}
+        self.save()
 
     # ---- undoing ----------------------------------------------------------------
 
     def insist_on_paths(self) -> None:
-        for tries_left in reversed(range(RESTORE_TRIES)):
-            try:
-                return self.restore_paths()
-            except Problem as error:
-                if not tries_left:
-                    raise Problem(f"THE PATHS ARE STILL CUT; restore them by hand: {error}") from error
+        try:
+            for _ in range(RESTORE_TRIES - 1):
+                with suppress(Problem):
+                    self.restore_paths()
+                    break
                 time.sleep(5)
+            else:
+                self.restore_paths()
+            self.await_paths()
+        except Problem as error:
+            raise Problem(f"THE PATHS ARE STILL CUT; restore them by hand: {error}") from error
 
     def clear_lun(self) -> None:
         """release refuses while another host's proxy serves, so the last host to stop succeeds."""

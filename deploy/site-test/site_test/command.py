@@ -8,18 +8,17 @@ import shlex
 import signal
 import sys
 import time
-from contextlib import suppress
 from typing import NoReturn, TextIO
 
 from . import report, spare, steps
 from .agent import LEASE_S, digest
 from .hosts import Host, call_all, finish
 from .steps import Failure, Faults, Step, Test
-from .system import NAME, Json, Problem
+from .system import NAME, Json, Problem, say
 
 PASSED, FAILED, NO_VERDICT = 0, 1, 2
 SIGNALS = signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT
-STEP_NAMES = [step.name for step in steps.plan("", 0, 0, Faults(None, None, None, False, 0), [])]
+STEP_NAMES = [step.name for step in steps.plan("", 0, 0, Faults(None, None, None, False, 0), [], [])]
 
 
 def read_options(version: str) -> argparse.Namespace:
@@ -35,6 +34,7 @@ def read_options(version: str) -> argparse.Namespace:
     add("--cut-one", metavar="COMMAND", help="cuts one path of that host")
     add("--restore", metavar="COMMAND", help="restores all paths of that host")
     add("--by-hand", action="store_true", help="real faults: ask me to pull the cables")
+    add("--test-vms-only", action="store_true", help="simulated faults may pause the other LUNs")
     add("--event", metavar="TITLE=COMMAND", action="append", default=[], help="one more step; may be repeated")
     add("--outage", metavar="SECONDS", type=int, default=18, help="the length of each outage (18)")
     add("--steps", metavar="STEP,...", help=f"only these of: {', '.join(STEP_NAMES)}")
@@ -69,12 +69,6 @@ def read_options(version: str) -> argparse.Namespace:
     except ValueError as error:
         parser.error(f"--ssh: {error}")
     return options
-
-
-def say(text: str) -> None:
-    """A closed terminal must not keep the result from its file."""
-    with suppress(OSError):
-        print(text, flush=True)
 
 
 def interrupt(*_: object) -> NoReturn:
@@ -114,6 +108,7 @@ class Run:
         others = [name for name in own["hosts"] if name in wanted and name != own["host"]]
         if not 1 <= len(others) < spare.HOSTS_MAX:
             raise Problem(f"the test needs 2 to {spare.HOSTS_MAX} hosts")
+        say(f"Logging in to {', '.join(others)}")
         for name in others:
             self.hosts.append(Host(name, self.options.ssh))
         for host, hello in zip(self.hosts, call_all(self.hosts, "hello")):
@@ -133,6 +128,9 @@ class Run:
                 raise Problem(f"{name} and {names[0]} see different sizes of the LUN; rescan it")
             if not survey["can_offline"] and not self.faults.are_real:
                 raise Problem(f"{name}: only SCSI paths can go offline for one LUN; use --cut and --restore, or --by-hand")
+        for host in self.hosts:
+            for lun in self.surveys[host.name]["peers"]:
+                host.call("require_drill", lun)
         # On each host, because two arrays can give the same WWID to different LUNs.
         call_all(self.hosts, "require_empty")
 
@@ -147,17 +145,22 @@ class Run:
         self.connect()
         self.survey()
         victim = self.hosts[0]
-        every = steps.plan(victim.name, len(self.hosts), self.surveys[victim.name]["paths"], self.faults, options.event)
+        pairs = [lun for survey in self.surveys.values() for lun, peers in survey["peers"].items() if peers < 2]
+        every = steps.plan(victim.name, len(self.hosts), self.surveys[victim.name]["paths"], self.faults, options.event, pairs)
         self.steps = [step for step in every if step.name in options.steps or step.name == "event"]
         if all(step.left_out for step in self.steps):
             raise Problem(f"the step {self.steps[0].name} cannot run: {self.steps[0].left_out}")
-        say(report.plan(self.wwid, self.surveys, self.steps, self.faults, options.port, victim.call("array_drops_commands")))
+        drops = any(survey["aborts"] == "dropped" for survey in self.surveys.values())
+        needs_consent = drops and not self.faults.are_real and not options.test_vms_only
+        say(report.plan(self.wwid, self.surveys, self.steps, self.faults, options.port, drops))
+        if needs_consent:
+            say("The test therefore begins only with --test-vms-only.")
         if options.dry_run:
             return None
+        if needs_consent:
+            raise Problem("this array can pause the VMs of other LUNs; if they are all test VMs, add --test-vms-only")
         if not options.yes:
-            answer = ""
-            with suppress(EOFError):
-                answer = input(f"\nOverwrite {options.device}, and begin? [y/N] ")
+            answer = steps.read_line(f"\nOverwrite {options.device}, and begin? [y/N] ", lambda: None) or ""
             if answer.strip().lower() not in ("y", "yes"):
                 raise Problem("not confirmed")
             self.survey()  # the question may have been open for hours
@@ -175,7 +178,7 @@ class Run:
         self.array = ((self.hosts[0].call("status")["plugin"] or {}).get("lun_status") or {}).get("array") or {}
         if why:
             self.collect_logs()
-            advice = f"; does a firewall block TCP port {self.options.port}?" if "peer" in why else ""
+            advice = f"; does a firewall block TCP port {self.options.port}? See {NAME}(8)" if "peer" in why else ""
             raise Problem(f"the spare LUN does not become ready on {why}{advice}")
 
     def collect_logs(self) -> None:
@@ -189,9 +192,9 @@ class Run:
         except Failure as failure:
             # A host that has left the test erases the loads' data.  It then cannot
             # answer here, and the result is a Problem instead of a false Failure.
+            step.failed = True
             self.collect_logs()
             self.evidence.insert(0, failure.evidence)
-            step.failed = True
             raise
 
     def take_steps(self) -> tuple[int, str]:
@@ -207,7 +210,7 @@ class Run:
             return FAILED, f"FAILED: {failure}"
         except (Problem, OSError) as problem:
             return NO_VERDICT, f"incomplete: {problem}"
-        return PASSED, "passed: no I/O error, and other hosts have read all data back"
+        return PASSED, "passed: no I/O error or missed failover on any LUN, and other hosts have read all data back"
 
     def clean_up(self) -> list[str]:
         """Returns what the user must see to."""
@@ -237,7 +240,8 @@ def main(version: str) -> int:
 
     status, verdict = run.take_steps()
     left = run.clean_up()
-    lines = [report.table(run.steps, run.hosts[0].name), "", f"faults: {report.kind_of_faults(run.faults)}"]
+    lines = [report.table(run.steps, run.hosts[0].name), "", report.luns_table(run.test.watch), ""]
+    lines += [f"faults: {report.kind_of_faults(run.faults)}"]
     lines += [f"left behind on {text}" for text in left]
     summary = "\n".join([*lines, f"verdict: {verdict}"])
     say(f"\n{summary}")

@@ -3,21 +3,41 @@
 from __future__ import annotations
 
 import json
+import os
 import queue
+import signal
 import subprocess
 import threading
 import time
 from collections import deque
 from collections.abc import Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import IO, Any
 
 from .agent import CLEAN_UP_S
-from .system import HOME, NAME, Json, Problem
+from .system import HOME, NAME, Json, Problem, attribute, say
 
 HEARTBEAT_S = 2
+LOGIN_S = 60
 REPLY_S = 300  # longer than any request waits
 SSH_OPTIONS = ["BatchMode=yes", "ConnectTimeout=15", "ServerAliveInterval=5", "ServerAliveCountMax=4"]
+PROXMOX = Path("/etc/pve")
+
+
+def destination(name: str, proxmox: Path = PROXMOX) -> list[str]:
+    """The arguments for ssh.
+
+    On Proxmox VE a node's name need not resolve, and its host key is in a file of its own.
+    Source: pve-cluster, SSHInfo.pm.
+    """
+    try:
+        address = json.loads(attribute(proxmox / ".members"))["nodelist"][name]["ip"]
+    except (ValueError, KeyError):
+        return [f"root@{name}"]
+    keys = proxmox / "nodes" / name / "ssh_known_hosts"
+    options = [f"-oUserKnownHostsFile={keys}", "-oGlobalKnownHostsFile=none"] if keys.is_file() else []
+    return [f"-oHostKeyAlias={name}", *options, f"root@{address}"]
 
 
 class Host:
@@ -26,7 +46,7 @@ class Host:
         self.name = name
         argv = [str(HOME / NAME)]
         if ssh:
-            argv = [*ssh, *(f"-o{option}" for option in SSH_OPTIONS), "-T", f"root@{name}", NAME]
+            argv = [*ssh, *(f"-o{option}" for option in SSH_OPTIONS), "-T", *destination(name), NAME]
         try:
             # In its own session, so that Ctrl-C leaves the connection for the clean-up's answer.
             self.process = subprocess.Popen(
@@ -43,6 +63,7 @@ class Host:
         self.requests: queue.Queue[str | None] = queue.Queue()
         self.replies: queue.Queue[Json | None] = queue.Queue()
         self.noise: deque[str] = deque(maxlen=3)  # of ssh, the login shell or systemd-run
+        self.has_answered = False
         self.left: list[str] | None = None  # what the clean-up could not undo, once it has ended
         self.reader = threading.Thread(target=self._read, args=(self.process.stdout,), daemon=True)
         self.reader.start()
@@ -68,7 +89,10 @@ class Host:
                 reply = {}
             if "left" in reply:
                 self.left = reply["left"]
+            elif "complaint" in reply:
+                say(f"{self.name}: {reply['complaint']}")
             elif "result" in reply or "problem" in reply:
+                self.has_answered = True
                 self.replies.put(reply)
             elif line.strip():
                 self.noise.append(line.strip())
@@ -78,10 +102,11 @@ class Host:
         self.requests.put(json.dumps(request))
 
     def receive(self) -> Any:
+        limit_s, late = (REPLY_S, "no answer") if self.has_answered else (LOGIN_S, "the login did not complete")
         try:
-            reply = self.replies.get(timeout=REPLY_S)
+            reply = self.replies.get(timeout=limit_s)
         except queue.Empty:
-            raise Problem(f"{self.name}: no answer within {REPLY_S} s") from None
+            raise Problem("; ".join([f"{self.name}: {late} within {limit_s} s", *self.noise])) from None
         if reply is None:
             self.replies.put(None)
             raise Problem(f"{self.name}: {'; '.join(self.noise) or 'the connection to its agent has ended'}")
@@ -92,6 +117,8 @@ class Host:
     def close(self) -> None:
         """The agent exits, and the host cleans up."""
         self.requests.put(None)
+        if not self.has_answered and self.process.poll() is None:  # its login may hang, and it has changed nothing
+            os.killpg(self.process.pid, signal.SIGKILL)
 
     def call(self, *request: object) -> Any:
         return call_all([self], *request)[0]
@@ -110,4 +137,5 @@ def finish(hosts: Sequence[Host]) -> None:
         host.close()
     end = time.monotonic() + CLEAN_UP_S
     for host in hosts:
-        host.reader.join(max(0, end - time.monotonic()))
+        if host.has_answered:
+            host.reader.join(max(0, end - time.monotonic()))

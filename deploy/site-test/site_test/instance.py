@@ -7,18 +7,15 @@ keys cannot be taken for the cluster's.
 """
 from __future__ import annotations
 
-import http.client
-import json
 import os
 import re
 import shutil
 import signal
-import socket
-from contextlib import suppress
 from pathlib import Path
 
+from . import plugins
 from .spare import Spare
-from .system import NAME, RUN, Json, Problem, attempt, run
+from .system import NAME, RUN, Json, Problem, attempt, run, run_json
 
 LUN = NAME
 CONFIG = RUN / "detour.conf"
@@ -28,7 +25,7 @@ URI = f"nbd+unix:///?socket={SOCKETS}/lun.fast"
 
 # What the test takes over from one of the host's own LUNs.  A late failback would outlast steps.RECOVERY_S.
 INHERITED = (
-    "fence path_fence connections standby_peers requests_per_connection probe_interval probe_timeout io_timeout "
+    "fence path_fence reconnect connections standby_peers requests_per_connection probe_interval probe_timeout io_timeout "
     "link_timeout open_timeout standby_interval redirect_when_slow slow_factor slow_least slow_window"
 ).split()
 
@@ -73,10 +70,7 @@ def config_text(installed: Config, hosts: list[str], port: int, lun: dict[str, s
             config[f"host {name}"] = keys | {"port": str(port)}
     config["self"] = installed["self"] | {"rundir": str(SOCKETS), "statedir": str(STATE)}
     config["health"] = installed["health"]
-    config[f"lun {LUN}"] = lun | {
-        "reconnect": "no",  # the other LUNs share the iSCSI connections
-        "switch_limit": "0",  # each fault counts as the first
-    }
+    config[f"lun {LUN}"] = lun | {"switch_limit": "0"}  # each fault counts as the first
     return "\n".join(
         f"[{name}]\n" + "".join(f"{key} = {value}\n" for key, value in keys.items()) for name, keys in config.items()
     )
@@ -108,6 +102,11 @@ def configure(installed: Config, hosts: list[str], port: int, spare: Spare, sett
 
 def ctl(*arguments: str) -> tuple[int, str]:
     return attempt("detourctl", "--config", CONFIG, *arguments)
+
+
+def aborts() -> str:
+    """What the spare LUN's array does with aborted commands: answered, dropped or unknown."""
+    return str(run_json("detourctl", "--config", CONFIG, "--json", "check", "--dry-run", key="luns")[0]["aborts"])
 
 
 def keys() -> list[str]:
@@ -183,15 +182,7 @@ def stop() -> None:
 
 def status(process: str) -> Json | None:
     """None: it does not answer."""
-    connection = http.client.HTTPConnection("localhost")
-    with socket.socket(socket.AF_UNIX) as connection.sock, suppress(OSError, ValueError, http.client.HTTPException):
-        connection.sock.settimeout(5)
-        connection.sock.connect(str(SOCKETS / ("proxy.sock" if process == "proxy" else f"plugin-{LUN}-main.sock")))
-        connection.request("GET", "/status")
-        response = connection.getresponse()
-        if response.status == 200:
-            return dict(json.load(response))
-    return None
+    return plugins.ask(SOCKETS / ("proxy.sock" if process == "proxy" else f"plugin-{LUN}-main.sock"))
 
 
 def log(since: float) -> str:

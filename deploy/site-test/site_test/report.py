@@ -5,6 +5,7 @@ import time
 from .spare import LOADS, MIB
 from .steps import Faults, Step
 from .system import Json
+from .watch import Plugin, Watch
 
 
 def kind_of_faults(faults: Faults) -> str:
@@ -36,15 +37,17 @@ def plan(wwid: str, surveys: dict[str, Json], steps: list[Step], faults: Faults,
         lines.append("THE COMMANDS OF --event CAN HIT EVERY LUN, and the test cannot undo them.")
     if first["can_offline"]:  # NVMe has no LUN RESET
         lines.append("On some arrays, such as LIO and tgt, each fence resets the spare LUN.")
-    if first["can_offline"] and drops:
-        lines.append("detourctl check reports an array that does not answer aborted commands. If the spare LUN is")
-        lines.append("on it, LINUX'S ERROR RECOVERY CAN PAUSE THE OTHER LUNS TOO.")
+    if not faults.are_real:
+        lines.append("The test stops if another LUN changes its route or stalls.")
+    if drops:
+        lines.append("This array drops aborted commands, so A FENCE CAN PAUSE THE OTHER LUNS TOO.")
     return "\n".join(lines)
 
 
 def table(steps: list[Step], victim: str) -> str:
-    width = max(len(title) for title in ["longest pause", *(step.title for step in steps)])
-    lines = [f"{'longest pause':{width}}  {victim:>8}  other hosts"]
+    heading = "longest pause on the spare LUN"
+    width = max(len(title) for title in [heading, *(step.title for step in steps)])
+    lines = [f"{heading:{width}}  {victim:>8}  other hosts"]
     for step in steps:
         if step.pauses_ms:
             cells = f"{step.pauses_ms[0] / 1000:6.1f} s  {max(step.pauses_ms[1:]) / 1000:9.1f} s"
@@ -52,6 +55,28 @@ def table(steps: list[Step], victim: str) -> str:
             cells = f"{'FAILED' if step.failed else 'not run':>8}" + (f": {step.left_out}" if step.left_out else "")
         lines.append(f"{step.title:{width}}  {cells}")
     return "\n".join(lines)
+
+
+def lun_cells(plugins: list[Plugin]) -> list[str]:
+    pause_ms, is_limit = max(plugin.pause() for plugin in plugins)
+    pause = f"{'under ' if is_limit else ''}{max(pause_ms / 1000, 0.1):.1f} s" if pause_ms else "no I/O"
+    peers = sorted({peer for plugin in plugins for peer in plugin.peers})
+    route = "local"
+    if peers:
+        route = f"through {', '.join(peers)}"
+    elif any(plugin.has_moved for plugin in plugins):
+        route = "interrupted"
+    if any(plugin.unserved() for plugin in plugins):
+        route = "NONE at the end"
+    return [pause, route, str(sum(plugin.errors for plugin in plugins))]
+
+
+def luns_table(watch: Watch) -> str:
+    """The LUNs of the VMs, over all steps."""
+    rows = [["host", "LUN", "longest pause", "route", "errors"]]
+    rows += [[host, lun, *lun_cells(plugins)] for (host, lun), plugins in sorted(watch.by_lun().items())]
+    widths = [max(map(len, column)) for column in zip(*rows)]
+    return "\n".join("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
 
 
 def result_file(surveys: dict[str, Json], array: Json, settings: dict[str, str], summary: str, evidence: list[str]) -> str:

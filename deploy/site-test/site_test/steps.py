@@ -2,11 +2,13 @@
 """The faults, and what must happen in each.  They hit the first host, and the peer that serves it.
 
 As in tests/tour, a step fails on an I/O error, on wrong data, or if a host does not fail over
-or recover.  Pauses are only reported.
+or recover.  The same holds for the LUNs of the VMs, which watch.py judges at every poll.
 """
 from __future__ import annotations
 
+import os
 import re
+import select
 import subprocess
 import time
 from collections.abc import Callable
@@ -15,10 +17,10 @@ from functools import partial
 
 from .hosts import Host, call_all
 from .system import Json, Problem
+from .watch import Watch
 
 REACTION_S = 90  # for a failover; a fence with a LUN RESET can take a minute
 RECOVERY_S = 600  # longer than the longest hold-down by default
-VM_WAIT_S = 60  # real faults end when a request of a VM has waited this long
 POLL_S = 1
 
 
@@ -79,11 +81,18 @@ def not_ready(status: Json, peers: int) -> str:
     return ""
 
 
-def ask_user(request: str) -> None:
-    try:
-        input(f"  {request}, and press Enter: ")
-    except EOFError:
-        raise Problem("no answer on standard input") from None
+def read_line(prompt: str, meanwhile: Callable[[], object]) -> str | None:
+    """None at the end of the input.  It reads no further, because select cannot see a buffer."""
+    print(prompt, end="", flush=True)
+    line = b""
+    while not line.endswith(b"\n"):
+        if not select.select([0], [], [], POLL_S)[0]:
+            meanwhile()
+        elif byte := os.read(0, 1):
+            line += byte
+        else:
+            break
+    return line.decode(errors="replace") or None
 
 
 class Test:
@@ -93,26 +102,35 @@ class Test:
         self.faults = faults
         self.peers = min(max(standby_peers, 1), len(hosts) - 1)
         self.cut_hosts: list[Host] = []
+        self.watch = Watch()
+        self.spares_vms = not faults.are_real
 
     # ---- waiting ------------------------------------------------------------------
+
+    def poll(self) -> list[Json]:
+        """The hosts' status.  Ends the test if the VMs suffer."""
+        statuses = call_all(self.hosts, "status")
+        for host, status in zip(self.hosts, statuses):
+            self.watch.update(host.name, status["vms"])
+        if why := self.watch.failure():
+            raise Failure(why)
+        if self.spares_vms and (why := self.watch.disturbance()):
+            raise Problem(f"a simulated fault may have reached the VMs: {why}")
+        return statuses
 
     def wait(self, seconds: float, lacks: Callable[[list[Json]], str]) -> str:
         """Returns what the hosts' status still lacks after that time, or "" as soon as nothing."""
         end = time.monotonic() + seconds
-        while (why := lacks(call_all(self.hosts, "status"))) and time.monotonic() < end:
-            self.guard_vms()
+        while (why := lacks(self.poll())) and time.monotonic() < end:
             time.sleep(POLL_S)
         return why
 
     def rest(self, seconds: float) -> None:
         self.wait(seconds, lambda _: "time")
 
-    def guard_vms(self) -> None:
-        if not self.faults.are_real:
-            return
-        for host, wait_ms in zip(self.cut_hosts, call_all(self.cut_hosts, "longest_wait_ms")):
-            if wait_ms > VM_WAIT_S * 1000:
-                raise Failure(f"a VM on {host.name} has waited for {wait_ms / 1000:.0f} s; see detourctl events there")
+    def ask_user(self, request: str) -> None:
+        if read_line(f"  {request}, and press Enter: ", self.poll) is None:
+            raise Problem("no answer on standard input")
 
     def all_ready(self, statuses: list[Json]) -> str:
         whys = ((host.name, not_ready(status, self.peers)) for host, status in zip(self.hosts, statuses))
@@ -150,14 +168,21 @@ class Test:
             raise Failure(f"{self.victim.name} did not fail over within {REACTION_S} s: {why}")
         return next(host for host in self.hosts if host.name == plugin["route"]["peer"])
 
+    def await_vms(self) -> None:
+        """A fault lasts until every LUN that it has hit has a route."""
+        names = [host.name for host in self.cut_hosts]
+        if why := self.wait(REACTION_S, lambda _: self.watch.missed_failover(names)):
+            raise Failure(why)
+
     # ---- faults -------------------------------------------------------------------
 
     def cut(self, host: Host, one_path: bool = False) -> None:
         faults = self.faults
-        limit_s = faults.outage_s + 6 * REACTION_S  # then the host ends the test by itself
+        limit_s = faults.outage_s + 8 * REACTION_S  # then the host ends the test by itself
+        host.call("count_paths")
         self.cut_hosts.append(host)
         if faults.by_hand:
-            ask_user(f"Disconnect {'one SAN cable' if one_path else 'all SAN cables'} of {host.name}")
+            self.ask_user(f"Disconnect {'one SAN cable' if one_path else 'all SAN cables'} of {host.name}")
         elif not faults.are_real:
             host.call("take_offline", 1 if one_path else None, limit_s)
         elif one_path:
@@ -166,10 +191,10 @@ class Test:
             host.call("cut", "--cut", faults.cut, faults.restore, limit_s)
 
     def restore(self) -> None:
+        self.await_vms()
         if self.faults.by_hand:
-            ask_user(f"Connect the SAN cables of {' and '.join(host.name for host in self.cut_hosts)}")
-        else:
-            call_all(self.cut_hosts, "restore")
+            self.ask_user(f"Connect the SAN cables of {' and '.join(host.name for host in self.cut_hosts)}")
+        call_all(self.cut_hosts, "restore")
         self.cut_hosts = []
 
     def quiet(self) -> None:
@@ -196,6 +221,7 @@ class Test:
     def peer_paths(self) -> None:
         self.cut(self.victim)
         peer = self.await_peer()
+        self.await_vms()
         self.cut(peer)
         self.rest(self.faults.outage_s)
         self.await_peer(lost=peer)
@@ -217,6 +243,7 @@ class Test:
         self.rest(2)
 
     def event(self, command: str) -> None:
+        self.spares_vms = False  # the events come last
         status = subprocess.run(["sh", "-c", command]).returncode
         if status != 0:
             raise Problem(f"the command of --event failed with status {status}")
@@ -256,8 +283,13 @@ def judge(run: Json, what: str) -> int:
     raise Failure(f"{what}: {why}", run["output"])
 
 
-def plan(victim: str, hosts: int, paths: int, faults: Faults, events: list[tuple[str, str]]) -> list[Step]:
-    no_second_peer = "" if hosts > 2 else "it needs three hosts"
+def plan(victim: str, hosts: int, paths: int, faults: Faults, events: list[tuple[str, str]], pairs: list[str]) -> list[Step]:
+    """pairs: the LUNs of the VMs that have only two hosts."""
+    no_second_peer = ""
+    if hosts < 3:
+        no_second_peer = "it needs three hosts"
+    elif pairs and faults.are_real:
+        no_second_peer = f"LUN {pairs[0]} has only two hosts"
     no_single_path = ""
     if paths < 2:
         no_single_path = "the LUN has only one path"

@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """The test's own files, and running other programs."""
+import json
 import os
 import subprocess
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +16,12 @@ Json = dict[str, Any]
 
 class Problem(Exception):
     """The test cannot begin or continue.  That says nothing about detour or the array."""
+
+
+def say(text: str) -> None:
+    """A closed terminal must not keep the result from its file."""
+    with suppress(OSError):
+        print(text, flush=True)
 
 
 def attempt(*argv: object, timeout_s: float = 120) -> tuple[int, str]:
@@ -40,6 +48,16 @@ def run(*argv: object) -> str:
     if status != 0:
         raise Problem(f"{argv[0]} failed: {output or f'exit status {status}'}")
     return output
+
+
+def run_json(*argv: object, key: str = "") -> Any:
+    """The object that the program prints, whatever its exit status; or that member of it."""
+    output = attempt(*argv)[1]
+    try:
+        result = json.JSONDecoder().raw_decode(output, output.index("{"))[0]
+        return result[key] if key else result
+    except (ValueError, KeyError) as error:
+        raise Problem(f"{' '.join(map(str, argv))} failed: {output}") from error
 
 
 def attribute(path: Path) -> str:

@@ -50,6 +50,7 @@ is "the file has seven rows of pauses" "$(grep -cE ' s +[0-9.]+ s$' "$(server_ro
 check "and names the kind of faults" grep "faults: real, with the user's commands" "$(server_root a)/root/result"
 check "the event has run" in_host a test -e /run/event
 check "the other LUN has failed over too" test "$(route_changes)" != "$changes"
+check "which its row shows" logged site '^a +disk +.* through [bc]'
 expect_clean "after the test"
 
 site_start --yes --steps all-paths --outage 600 "${CUT[@]}" $SPARE

@@ -83,6 +83,7 @@ passes() {
     site_ends "all steps pass" 0 '^verdict: passed'
     diag "$(cat "$LAB_DIR/log/site" "$(server_root a)/root/result")"
     is "the file has six rows of pauses" "$(grep -cE ' s +[0-9.]+ s$' "$(server_root a)/root/result")" 6
+    is "and one for each host's other LUN" "$(grep -cE '^[abc] +disk .* local +0$' "$(server_root a)/root/result")" 3
     check "and names the array and the kind of faults" grep -Pzq 'array: DETOUR(.|\n)*faults: simulated' "$(server_root a)/root/result"
     is "the other LUN has not changed its route" "$(route_changes)" "$changes"
     # Python, systemd and the guest share the host's one processor.
