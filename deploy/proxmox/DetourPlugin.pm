@@ -158,28 +158,32 @@ sub only_reads {
     return 0;
 }
 
-# A guest that runs here has passed the check, so its backup or snapshot need not
-# wait.  These functions take the guest's number at the given position, in
-# Proxmox VE 8.0 as in 9.2.  A renamed function only makes its task wait.
-my %GUEST_AT = (
-    'PVE::AbstractConfig::snapshot_create' => 1,
-    'PVE::AbstractConfig::snapshot_delete' => 1,
-    'PVE::VZDump::LXC::snapshot' => 2,
-    'PVE::VZDump::QemuServer::archive' => 2,
-    'PVE::VZDump::QemuServer::prepare' => 2,
-);
+# The guests of this node that a backup has locked.  A container's lock changes for its snapshot.
+sub locked_guests {
+    return map { m{(\d+)\.conf\z} } grep {
+        my $settings = eval { PVE::Tools::file_get_contents($_) } // '';
 
+        $settings =~ s/^\[.*//msr =~ /^lock:\s*(backup|snapshot)/m;
+    } glob '/etc/pve/{qemu-server,lxc}/*.conf';
+}
+
+sub is_running {
+    my ($vmid) = @_;
+
+    return eval { PVE::QemuServer::Helpers::vm_running_locally($vmid) } || eval { PVE::LXC::check_running($vmid) };
+}
+
+# A guest that runs here has passed the check, so its backup or snapshot need not wait.  Its
+# other tasks do, because they can attach a volume of a failed node's guest.
+#
+# A task's process is named after its UPID, which has the type and the guest.  The backup of several
+# guests has none there.  It locks one at a time before it activates any volume, and unlocks it before
+# it frees the fleecing images.  Source: RESTEnvironment.pm in pve-common, VZDump.pm in pve-manager.
 sub serves_running_guest {
-    for (my $depth = 1; my $function = (caller $depth)[3]; $depth++) {
-        my $at = $GUEST_AT{$function} // next;
-        # Only in the package DB does caller report the arguments.
-        my $vmid = do { package DB; my @frame = caller $depth; $DB::args[$at] };
+    my ($type, $vmid) = $0 =~ /^task UPID(?::[^:]*){4}:(\w+):(\d*):/ or return 0;
 
-        return 0 if ($vmid // '') !~ /^\d+$/;
-        return eval { PVE::QemuServer::Helpers::vm_running_locally($vmid) }
-            || eval { PVE::LXC::check_running($vmid) };
-    }
-    return 0;
+    return !grep { !is_running($_) } $vmid || locked_guests() if $type eq 'vzdump';
+    return $type =~ /^(qm|vz)(del)?snapshot$/ && is_running($vmid);
 }
 
 # An API request times out, and so does a task that holds a cluster lock, which

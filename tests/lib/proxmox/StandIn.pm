@@ -45,7 +45,14 @@ package PVE::RESTEnvironment {
 package PVE::RPCEnvironment {
     sub setup_default_cli_env { }
     sub get { return __PACKAGE__ }
-    sub fork_worker { local $PVE::RESTEnvironment::in_task = 1; return $_[4]->() }
+
+    sub fork_worker {
+        my ($class, $type, $id, $user, $work) = @_;
+        local $PVE::RESTEnvironment::in_task = 1;
+        local $0 = "task UPID:n1:00000001:00000002:00000003:$type:" . ($id // '') . ":$user:";
+
+        return $work->();
+    }
 }
 
 package PVE::Tools {
@@ -55,6 +62,7 @@ package PVE::Tools {
     sub upid_read_status { return 'OK' }    # a task that fails here has died
 
     sub shellquote { return $_[0] =~ m{^[\w\@=/:,.-]+\z} ? $_[0] : "'" . $_[0] =~ s/'/'\\''/gr . "'" }
+    sub file_get_contents { open my $file, '<', $_[0] or die $!; return join '', <$file> }
     sub file_set_contents { open my $file, '>', $_[0] or die $!; print $file $_[1] }
 
     sub run_command {

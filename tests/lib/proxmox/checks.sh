@@ -179,6 +179,9 @@ check_waiting() {
     check "nor an incoming migration" env PVE_MIGRATED_FROM=n2 timeout 30 pve-call task start $VOLUME
     check "nor the backup of a running guest" timeout 30 pve-call task backup 100
     check "nor its snapshot" timeout 30 pve-call task snapshot 100
+    check "nor a backup job that frees its fleecing image" timeout 30 pve-call task backup
+    echo 'lock: backup' >/etc/pve/qemu-server/100.conf
+    check "or has locked it" timeout 30 pve-call task backup
     is "none of them asks the peers" "$(calls '^detourctl [^-]')" 0
 
     : >/run/calls
@@ -187,7 +190,12 @@ check_waiting() {
     check_fails "so does a task that holds a cluster lock" 'in flight; peer n3' \
         timeout 30 pve-call task locked start $VOLUME
     check_fails "a stopped guest's backup is checked" 'in flight; peer n3' \
-        timeout 30 pve-call backup 101
+        timeout 30 pve-call task locked backup 101
+    mv /etc/pve/qemu-server/{100,101}.conf
+    check_fails "also within a job" 'in flight; peer n3' timeout 30 pve-call task locked backup
+    rm /etc/pve/qemu-server/101.conf
+    check_fails "so is a volume that is added to a running guest" 'in flight; peer n3' \
+        timeout 30 pve-call task locked attach 100
     gone_says 3
     check_fails "any other failure of detourctl refuses a start" 'may still be in flight' \
         timeout 30 pve-call task start $VOLUME
