@@ -118,9 +118,20 @@ is "and a later one" "$(after 9999)" ""
 evacuated && routed n1 local
 echo "node 'n1': state changed from 'maintenance' => 'online'" >/run/journal-n2
 is "and one that has replaced ours unseen" "$(after 9999)" ""
+evacuated && routed n1 local
+echo "nothing to do for the Maintenance of n1" >/run/journal-n2
+is "whatever the manager logs about it" "$(after 9999)" ""
+evacuated && routed n1 local
+printf '%s\n' "node 'n1': state changed from 'online' => 'maintenance'" "n10 is in maintenance" >/run/journal-n2
+is "but not about ours, or another node's" "$(after 9999)" "disable n1"
 rm /run/journal-n2
+evacuated && routed n1 local
+requests 'no warnings; *Time::HiRes::sleep = sub { system "echo enable-node-maintenance n1 >'$QUEUE'" };
+    Detour::Evacuate::rest()' >/dev/null
+rm $QUEUE
+is "a later request stays also if the manager logs nothing" "$(after 9999)" ""
 taken=": >$QUEUE; cp /run/requested $STATUS" again="echo enable-node-maintenance n1 >>$QUEUE"
-is "and one that is queued with ours" "$(begins "$again" "$taken"; after 9999)" ""
+is "so does one that is queued with ours" "$(begins "$again" "$taken"; after 9999)" ""
 is "or before ours has begun" "$(begins "$taken" "$again"; after 9999)" ""
 is "which ours alone is not mistaken for" "$(begins true "$taken"; after 9999)" "disable n1"
 outage && touch /run/no-quorum && after 300 >/dev/null && rm /run/no-quorum

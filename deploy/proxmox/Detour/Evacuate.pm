@@ -6,6 +6,7 @@
 #   asked   the manager has the request                      confirm  ours
 #   asked   it has ignored the request                       yield    done
 #   asked   an administrator sends a command too                      done
+#   ours    an administrator sends a command                          done
 #   ours    an administrator has ended the mode              yield    done
 #   ours    local for the delay, or no other node is left    leave    done
 #   done    local for the delay                              rearm    idle
@@ -111,17 +112,16 @@ sub enter {
     Detour::HA::announce('warning', 'This node is redirected. It enters maintenance mode until failback.');
 }
 
-# The mode has no owner.  A second request, or an end that this node has missed, leaves
-# only a line in the journal of the node that was the manager.  The last node cannot
-# wait for the others' journals.
-sub was_requested_again {
+# The mode has no owner.  A request that watch_queue has missed, as during a reboot, leaves only a
+# line in the journal of the node that was the manager.  Its wording changes, so every line about this
+# node's mode is a doubt, apart from the beginning of ours.  The last node cannot wait for the others' journals.
+sub may_be_requested_again {
     my ($record, $view) = @_;
     my $node = PVE::INotify::nodename();
 
-    return grep {
-        run_on($_, 'journalctl failed', qw(journalctl --quiet --output=cat --identifier=pve-ha-crm),
-            "--since=\@$record->{asked_s}")
-            =~ /node '?\Q$node\E( is already in maintenance|': state changed from 'maintenance' => 'online')/
+    return grep { /(?<![\w-])\Q$node\E(?![\w-])/ && /maintenance/i && !/=> 'maintenance'/ } map {
+        split /\n/, run_on($_, 'journalctl failed', qw(journalctl --quiet --output=cat --identifier=pve-ha-crm),
+            "--since=\@$record->{asked_s}");
     } uniq online_nodes(), $view->{alone} ? () : $record->{nodes}->@*;
 }
 
@@ -133,34 +133,48 @@ sub set_state {
 
 sub leave {
     my ($record) = @_;
-    my $stays = was_requested_again(@_);
+    my $stays = may_be_requested_again(@_);
 
     return if queued();
     set_mode('disable') if !$stays;
     set_state($record, 'done');
     Detour::HA::announce('info', $stays
-        ? 'This node stays in maintenance mode, which an administrator has also requested.'
+        ? 'This node stays in maintenance mode, which an administrator may also have requested.'
         : 'This node leaves maintenance mode.');
 }
 
-# Until the mode has begun, the manager does not log a second request.  Its only trace
-# is the queue.
+# watch_queue RECORD SECONDS OURS - every request passes through the queue, where it stays for up to
+# 10 s.  OURS is the number of our own.  Returns whether an administrator has taken over.
+sub watch_queue {
+    my ($record, $seconds, $ours) = @_;
+
+    for (1 .. $seconds * $POLLS_PER_S) {
+        if (queued() > $ours) {
+            set_state($record, 'done');
+            Detour::HA::announce('info', 'An administrator has taken over the maintenance mode.');
+            return 1;
+        }
+        Time::HiRes::sleep(1 / $POLLS_PER_S);
+    }
+    return 0;
+}
+
 sub await_mode {
     my ($record, $node) = (Detour::HA::load('evacuation'), PVE::INotify::nodename());
 
     while (($record->{state} // '') eq 'asked' && abs(time - $record->{asked_s}) <= $ANSWER_S) {
         my $status = Detour::HA::status();
-        my $ours = Detour::HA::in_maintenance($status, $node) ? 0 : 1;
 
         return if ($status->{node_status}{$node} // '') eq 'maintenance';
-        for (1 .. $POLLS_PER_S) {
-            if (queued() > $ours) {
-                set_state($record, 'done');
-                return Detour::HA::announce('info', 'An administrator has taken over the maintenance mode.');
-            }
-            Time::HiRes::sleep(1 / $POLLS_PER_S);
-        }
+        return if watch_queue($record, 1, Detour::HA::in_maintenance($status, $node) ? 0 : 1);
     }
+}
+
+# The pause between two steps.
+sub rest {
+    my $record = Detour::HA::load('evacuation');
+
+    ($record->{state} // '') eq 'ours' ? watch_queue($record, $INTERVAL_S, 0) : sleep $INTERVAL_S;
 }
 
 my %ACTIONS = (
@@ -214,7 +228,7 @@ sub watch {
         eval { step($memory, $minutes * 60); await_mode() };
         warn $@ if $@ && $@ ne $last;
         $last = $@;
-        sleep $INTERVAL_S;
+        eval { rest(); 1 } or sleep $INTERVAL_S;
     }
 }
 
