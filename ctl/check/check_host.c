@@ -90,7 +90,8 @@ static const struct transport {
      "Set fast_io_fail_tmo in multipath.conf.", 0},
     {"nvme", "fast_io_fail_tmo",
      "Write 5 to that file. To keep the value after a reboot, add the udev "
-     "rule from \"NVMe over fabrics\" in docs/san.md.",
+     "rule from \"NVMe over fabrics\" in docs/san.md. For an nvmeof storage of "
+     "Proxmox VE, run pvesm set STORAGE --fast-io-fail-tmo 5 instead.",
      0},
 };
 

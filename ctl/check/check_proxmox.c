@@ -58,11 +58,12 @@ is_based_on(const char *base, const struct check_lun *l)
            (l->config->wwid && identity_is(l->config->wwid, id));
 }
 
-/* The default content of an iSCSI storage is "images". */
+/* The default content of these storages is "images". */
 static bool
 offers_images(const json_t *storage)
 {
-    return field_is(storage, "type", "iscsi") &&
+    return (field_is(storage, "type", "iscsi") ||
+            field_is(storage, "type", "nvmeof")) &&
            !field_is(storage, "content", "none");
 }
 
@@ -151,7 +152,7 @@ judge_storage(struct check *k, const char *lun, const json_t *storages,
         check_named(
             k, "proxmox-base-volume", CHECK_WARNING, lun, ENABLE_ADVICE,
             "Proxmox VE storage %s has a base volume. Proxmox VE checks "
-            "the iSCSI portal first, so a redirected host cannot start "
+            "the array's portal first, so a redirected host cannot start "
             "or receive guests.",
             name);
     else

@@ -16,7 +16,7 @@ use JSON::PP qw(decode_json);
 use PVE::RESTEnvironment;
 use PVE::Tools;
 
-my $TESTED_API = 15;
+my $TESTED_API = 17;
 my $BOOT_WAIT_S = 300;  # for the device, and for the services that detourctl asks
 my $GONE_WAIT = '30m';  # the HA manager gives up on a guest that fails too often
 my $IS_OFF = '/usr/libexec/detour/node-is-off';
@@ -149,9 +149,28 @@ sub status {
 sub list_images { return [] }
 sub deactivate_storage { return 1 }
 
-# Proxmox VE does not say why it activates a storage.  Any caller that is not
-# known to only read counts as a writer.
+# The only volume is the former base.  The SAN wizard asks for its device, so that it does not offer that LUN.
+sub path {
+    my ($class, $scfg, $volname) = @_;
+
+    die "a storage of the type detour has no volume $volname\n" if $volname !~ /:/;
+    return PVE::Storage::path(PVE::Storage::config(), $volname);
+}
+
+# Called while LVM finds no volume group.  The former base is no help: LVM ignores its device.
+sub activate_volume {
+    my ($class, $storeid, $scfg) = @_;
+
+    die "$_ does not exist: run detourctl status\n" for missing_devices(luns($scfg));
+    return 1;
+}
+
+# Proxmox VE says why it activates a storage only for a status call, and only in
+# its newest releases.  Any caller that is not known to only read counts as a writer.
 sub only_reads {
+    my ($cache) = @_;
+
+    return 1 if $cache && $cache->{status_only};
     for (my $depth = 1; my $function = (caller $depth)[3]; $depth++) {
         return 1 if $function =~ /^PVE::Storage::(storage_info|vdisk_list|volume_list)$/;
     }
@@ -256,9 +275,9 @@ sub waited_s {
 }
 
 sub activate_storage {
-    my ($class, $storeid, $scfg) = @_;
+    my ($class, $storeid, $scfg, $cache) = @_;
 
-    return if only_reads();
+    return if only_reads($cache);
 
     my $wait = may_wait();
     my $marker = "/run/$storeid.waiting";

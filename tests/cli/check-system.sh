@@ -436,7 +436,7 @@ expect "a former base that was removed" '^warning: .*san has lost its former bas
 converted
 sed -i 's/san:nas:.*/san:none/' "$ROOT/etc/pve/storage.cfg"
 expect "no former base" ""
-for edit in 's/content none/content images/' '/content none/d'; do
+for edit in 's/content none/content images/' '/content none/d' 's/^iscsi/nvmeof/; /content none/d'; do
     converted
     sed -i "$edit" "$ROOT/etc/pve/storage.cfg"
     expect "a former base that offers its LUNs: $edit" '^warning: .*nas has "Use LUNs directly"'

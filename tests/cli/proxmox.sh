@@ -20,11 +20,11 @@ mkdir -p /etc/pve/{qemu-server,lxc}
 check_single_node
 
 is "the API version is the node's, while that supports the tested one" "$(
-    for version in 10/1 15/6 17/8 17/2 17/1; do
+    for version in 10/1 15/6 17/8 19/2 19/1; do
         APIVER=${version%/*} APIAGE=${version#*/} \
             perl -MPVE::Storage -le 'print PVE::Storage::Custom::DetourPlugin->api'
     done | xargs
-)" "10 15 17 17 15"
+)" "10 15 17 19 17"
 
 pve_reset
 detour-proxmox enable >/dev/null

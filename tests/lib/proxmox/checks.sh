@@ -233,6 +233,7 @@ check_boot() {
     rm /dev/detour/vmstore
     is "without the device, the storage is inactive" \
         "$(pvesm status 2>/dev/null | awk '$1 == "detour-san" { print $3 }')" inactive
+    check_fails "its base volume says why" 'vmstore does not exist' pve-call base san
     check_fails "an incoming migration fails at once" 'vmstore does not exist' \
         env PVE_MIGRATED_FROM=n2 timeout 30 pve-call task start $VOLUME
     # The stand-in for iscsiadm creates the device if it logs in while this file exists.
