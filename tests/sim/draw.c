@@ -17,7 +17,7 @@ static const uint8_t weights[FAULT_KINDS] = {
     [MIGRATE] = 5,     [LAG] = 1,         [FOREIGN_KEY] = 2,  [SHUTDOWN] = 3,
     [REDIRECT_TO] = 3, [RETURN] = 2,      [BURST] = 4,        [HEAVY] = 1,
     [OVERLOAD] = 3,    [TAIL] = 2,        [THROTTLE] = 1,     [REJECT] = 1,
-    [LOSSY] = 1,
+    [LOSSY] = 1,       [SLOW_BLOCK] = 3,
 };
 
 #define INSTANT                                                                \
@@ -393,6 +393,13 @@ draw_busy(void)
         load->hosts = BIT(site.hosts) - 1;
     else
         load->luns = BIT(dice(site.luns));
+    if (load->kind == SLOW_BLOCK)
+        load->length = site.block_ms * MS;
+    /* The burst uses up the limit of all hosts. */
+    if (load->kind == BURST && site.lun_qos)
+        place(BIT(THROTTLE), BIT(site.hosts) - 1, 0, between(10, 30));
+    if (load->kind == THROTTLE && site.lun_qos)
+        load->hosts = BIT(site.hosts) - 1;
     for (unsigned n = dice(3); n > 0; n--)
         draw_start(add(one_in(2) ? PATH_FAULTS : ANY_FAULT), load);
 }

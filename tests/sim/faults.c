@@ -191,6 +191,10 @@ strike(const struct fault *f, struct host *h)
         control_burst(h, now + f->length);
         vm_burst(h, f->luns, now + f->length);
         break;
+    case SLOW_BLOCK:
+        control_slow_block(h);
+        vm_write_slow_block(h, f->luns);
+        break;
     case KILL_VM:
         vm_kill(h);
         break;

@@ -171,6 +171,7 @@ report(const struct result *r)
            longest(r->frozen[DETOUR], ~hit));
     printf(" failovers=%u fences=%u own_fences=%u new_keys=%u resets=%u",
            r->failovers, r->fences, r->own_fences, r->new_keys, r->resets);
+    printf(" others_fenced=%d", __builtin_popcountll(r->fenced & ~hit));
     printf(" reconnects=%u alarms=%u", r->reconnects, r->alarms);
     printf(" spared_wait=%.2f spared_failovers=%u aborted=%u",
            seconds(r->spared_wait), r->spared_failovers, r->most_aborted);

@@ -56,6 +56,7 @@ enum fault_kind {
     MIGRATE,
     KILL_VM,
     BURST,
+    SLOW_BLOCK,
     HEAVY,
     OVERLOAD,
     TAIL,

@@ -227,36 +227,69 @@ vm_hurry(void)
     wake(vms);
 }
 
+/* Takes its LUN out of the set, so that only one VM of each is chosen. */
+static bool
+is_chosen(const struct vm *v, const struct host *h, uint64_t *luns)
+{
+    if (v->plugin->host != h || v->killed || v->paused ||
+        !(*luns & BIT(v->volume->lun)))
+        return false;
+    *luns &= ~BIT(v->volume->lun);
+    return true;
+}
+
+static void
+write_slow_sector(struct vm *v, unsigned n)
+{
+    struct vm_request *r = &v->requests[site.depth + n];
+
+    if (r->state != REQUEST_FREE)
+        return;
+    r->request = (struct request){.op = LUN_WRITE,
+                                  .offset = data_slow_offset(v->volume, n),
+                                  .count = SECTOR,
+                                  .data = r->data,
+                                  .client_gone = client_gone};
+    begin(r);
+}
+
 void
 vm_burst(const struct host *h, uint64_t luns, uint64_t until)
 {
     EACH_VM(v) {
-        if (v->plugin->host != h || v->killed || v->paused ||
-            !(luns & BIT(v->volume->lun)))
+        if (!is_chosen(v, h, &luns))
             continue;
-        luns &= ~BIT(v->volume->lun);
         v->burst_until = until;
-        for (unsigned i = 0; i < BURST_WRITES; i++) {
-            struct vm_request *r = &v->requests[site.depth + i];
-
-            if (r->state != REQUEST_FREE)
-                continue;
-            r->request =
-                (struct request){.op = LUN_WRITE,
-                                 .offset = data_slow_offset(v->volume, i),
-                                 .count = SECTOR,
-                                 .data = r->data,
-                                 .client_gone = client_gone};
-            begin(r);
-        }
+        for (unsigned i = 0; i < BURST_WRITES; i++)
+            write_slow_sector(v, i);
         ring(v);
     }
 }
 
 void
+vm_write_slow_block(const struct host *h, uint64_t luns)
+{
+    EACH_VM(v) {
+        if (!is_chosen(v, h, &luns))
+            continue;
+        write_slow_sector(v, BURST_WRITES);
+        ring(v);
+    }
+}
+
+uint64_t
+vm_slow_time(const struct stamp *s)
+{
+    bool is_block = s->offset == data_slow_offset(s->volume, BURST_WRITES);
+
+    return (is_block ? site.block_ms : site.slow_ms) * MS;
+}
+
+void
 vm_start(struct volume *volume, struct service *plugin)
 {
-    unsigned n = site.depth + (story_has(BIT(BURST)) ? BURST_WRITES : 0);
+    unsigned slow = story_has(KINDS(BURST, SLOW_BLOCK)) ? BURST_WRITES + 1 : 0;
+    unsigned n = site.depth + slow;
     struct vm *v = zalloc(sizeof *v + n * sizeof *v->requests);
 
     vms[volume - volumes] = v;

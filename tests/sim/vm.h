@@ -42,7 +42,7 @@ struct vm {
     uint64_t flush_failed; /* its last error */
     unsigned flush_errors; /* those in flight together count once */
     uint64_t burst_until;
-    unsigned nrequests; /* site.depth, and then those for bursts */
+    unsigned nrequests; /* site.depth, and then those for slow sectors */
     struct vm_request requests[];
 };
 
@@ -68,6 +68,11 @@ void vm_hurry(void);
 /* vm_burst - on each of this set of LUNs, one VM of the host sends BURST_WRITES
  * slow writes, and replaces those that complete before that time. */
 void vm_burst(const struct host *h, uint64_t luns, uint64_t until);
+
+/* vm_write_slow_block - likewise, one VM writes the sector after those.
+ * vm_slow_time - what the array needs for a write to any of these sectors. */
+void vm_write_slow_block(const struct host *h, uint64_t luns);
+uint64_t vm_slow_time(const struct stamp *s);
 
 /* ---- manager.c ---- */
 

@@ -144,6 +144,7 @@ judge_fence(struct host *by, struct host *victim, unsigned lun)
         return;
     }
     result->fences++;
+    result->fenced |= victim->bit;
     judge_note(victim, lun, WAS_FENCED);
     judge_progress(victim, lun);
 }

@@ -30,6 +30,7 @@ extern struct result {
     unsigned spared_failovers;
     unsigned most_aborted; /* how often fences have aborted one write */
     unsigned failovers, fences, own_fences, new_keys, resets;
+    uint64_t fenced;       /* the set of hosts that another one has fenced */
     unsigned linux_resets; /* those of them that its error handler sent */
     unsigned reconnects;   /* connections that detour has closed */
     bool stale[LUNS];      /* an old write could land, whether allowed or not */
@@ -154,8 +155,9 @@ extern uint64_t waits_since_ms; /* earlier waiting does not count */
 void control_hurry(const struct fault *f);
 void control_overwrites(const struct host *h);
 
-/* control_burst - as vm_burst. */
+/* control_burst, control_slow_block - as vm_burst and vm_write_slow_block. */
 void control_burst(struct host *h, uint64_t until);
+void control_slow_block(struct host *h);
 /* When the last write of any such burst has completed; or 0. */
 extern uint64_t control_burst_ended;
 

@@ -125,6 +125,24 @@ control_burst(struct host *h, uint64_t until)
         spawn(h->kernel, write_slowly, NULL);
 }
 
+static void *
+write_slow_block(void *unused)
+{
+    struct command c = {OP_WRITE, CONTROL, .work = site.block_ms * MS};
+
+    multipath_execute(current->host, &c);
+    waits_note(current->host, CONTROL, c.began);
+    control_burst_ended = now;
+    return unused;
+}
+
+void
+control_slow_block(struct host *h)
+{
+    if (h->on)
+        spawn(h->kernel, write_slow_block, nullptr);
+}
+
 void
 control_disturb(const struct path *p)
 {

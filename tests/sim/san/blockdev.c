@@ -7,6 +7,7 @@
 #include "tests/sim/judge/judge.h"
 #include "tests/sim/san/adapter.h"
 #include "tests/sim/san/device.h"
+#include "tests/sim/vm.h"
 
 #define URING_CMD_DISCARD _IO(0x12, 0)
 #define ZEROES_PER_SECOND BIT(27) /* bytes, with load=zeroes */
@@ -81,7 +82,7 @@ write_blocks(struct file *f, const void *from, size_t size, off_t at, int flags)
                         .stamp = data_stamp((uint64_t)at, size, from)};
 
     if (data_is_slow(&c.stamp))
-        c.work = site.slow_ms * MS;
+        c.work = vm_slow_time(&c.stamp);
     return submit(f, &c, NULL) < 0 ? -1 : (ssize_t)size;
 }
 

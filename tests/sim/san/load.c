@@ -3,8 +3,6 @@
  * that the control takes nothing from detour's LUNs. */
 #include "tests/sim/san/array.h"
 
-#define TAIL_ONE_IN 30
-
 /* A path that has no command in the task set is granted one. */
 static bool
 is_task_set_full(const struct task *t)
@@ -44,7 +42,8 @@ static uint64_t
 time_until_turn(const struct task *t)
 {
     static uint64_t turns[HOSTS_MAX][LUNS];
-    uint64_t *turn = &turns[t->path->host->index][t->command.lun];
+    unsigned host = site.lun_qos ? 0 : t->path->host->index;
+    uint64_t *turn = &turns[host][t->command.lun];
 
     *turn = MAX(now, *turn + SECOND / site.iops);
     return *turn - now;
@@ -61,7 +60,7 @@ load_delay(const struct task *t)
     if (t->command.op > OP_WRITE)
         return 0;
     if ((heavy && t->command.op == OP_WRITE) ||
-        (task_suffers(t, TAIL) && one_in(TAIL_ONE_IN)))
+        (task_suffers(t, TAIL) && one_in(site.tail_in)))
         time += site.slow_ms * MS;
     if (task_suffers(t, THROTTLE))
         time += time_until_turn(t);

@@ -93,6 +93,14 @@ lower_depth(struct queue *q)
         q->depth--;
 }
 
+/* Linux counts a request and its sectors also if the array has refused it:
+ * blk_update_request() in block/blk-mq.c. */
+static bool
+ends_request(enum outcome o)
+{
+    return o == GOOD || o == CONFLICT || o == NO_SPACE || o == WRITE_PROTECTED;
+}
+
 void
 queue_leave(const struct path *p, const struct command *c, enum outcome o)
 {
@@ -100,7 +108,7 @@ queue_leave(const struct path *p, const struct command *c, enum outcome o)
 
     q->commands--;
     q->pushed_back = is_pushback(o);
-    q->sectors += o == GOOD && c->id && c->op <= OP_WRITE;
+    q->sectors += ends_request(o) && c->id && c->op <= OP_WRITE;
     EACH_LUN_AND_CONTROL(other) {
         if (o == TASK_SET_FULL && are_siblings(c->lun, other))
             lower_depth(queue_of(p, other));
@@ -152,7 +160,7 @@ counters_add(const struct task *t)
     q->errors += t->answered && t->outcome != GOOD;
     q->timeouts += !t->answered;
     if (t->command.id && t->command.op == OP_WRITE && t->answered &&
-        t->outcome == GOOD) {
+        ends_request(t->outcome)) {
         q->writes++;
         q->spent_writing += now - t->command.began;
     }
@@ -179,6 +187,12 @@ counters_read(const struct path *p, unsigned lun, const char *name)
 
     if (strcmp(name, "device/device_blocked") == 0)
         return q->refused || q->pushed_back ? "3" : "0";
+    if (strcmp(name, "queue/iostats") == 0)
+        return site.iostats ? "1" : "0";
+    if (!site.iostats && strcmp(name, "stat") == 0)
+        return "0 0 0 0 0 0 0 0 0 0 0";
+    if (!site.iostats && strcmp(name, "inflight") == 0)
+        return "0 0";
     if (strcmp(name, "stat") == 0)
         sprintf(text, "0 0 0 0 %u 0 %u %u %u 0 %u", q->writes, q->sectors,
                 (unsigned)(q->spent_writing / MS), in_flight(p, lun, true),

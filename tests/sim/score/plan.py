@@ -21,6 +21,7 @@ SETS = {
     "drawn": "drawn disasters",
     "busy": "load alone, and one event under load",
     "links": "lasting faults of a link that stays up",
+    "slow": "a slow block, or a QoS limit that all hosts share",
 }
 SIZES = (3, 8, 32)
 
@@ -80,6 +81,13 @@ ONE_HOST = [
 ALL_HOSTS = ["lossy/0+120", "think_ms=1000 loss=20 lossy/0+120", "hang+60", "hang/0+60"]
 LINKS = ["think_ms=100 loss=100 " + story for story in ONE_HOST + ALL_HOSTS]
 
+SLOW = [
+    "block_ms=9000 slow-block:1+9", "slow-block:1+20", "block_ms=25000 slow-block:1+25",
+    # while a peer serves, and when the failback is due
+    "redirect:1+40 slow-block:1@5+20", "since_ms=10000 unplug:1+5 slow-block:1@10+20",
+    "lun_qos=yes iops=40 slow_ms=1 since_ms=30000 throttle+40 burst:1@2+3",
+]
+
 DRAWN = ["disaster"] * 4 + ["day"] * 3 + ["hard", "lasting", "recurring"]
 
 # How many runs a row has.  A host costs more CPU time in a large cluster.
@@ -89,6 +97,7 @@ RUNS = {
     ("drawn", 3): 50, ("drawn", 8): 4,
     ("busy", 3): len(LOADS) + len(UNDER_LOAD),
     ("links", 3): len(LINKS),
+    ("slow", 3): len(SLOW),
 }
 
 
@@ -123,6 +132,8 @@ def stories_of(name: str, hosts: int) -> list[tuple[str, float]]:
                 for fault, at, events in DEGRADED for event in events]
     if name == "links":
         return [(story, 0) for story in LINKS]
+    if name == "slow":
+        return [(story, 0) for story in SLOW]
     if name == "busy":
         events = [BACKGROUNDS[i % len(BACKGROUNDS)] + " " + delayed(event, 5) for i, event in enumerate(UNDER_LOAD)]
         return [(story, 0) for story in LOADS + events]

@@ -16,7 +16,7 @@ Each host's longest wait is compared with its own control, plain multipath.  Num
   failed       a hard rule is broken: wrong data, a false error or status, a crash, no recovery
   5 s          some host waits over 5 s longer, or shorter, than its control
   over 30 s    some host waits that long on this side only, and over 1 s longer
-  bystander    a host that no fault names waits that long
+  bystander    a host that no fault names waits that long, or is fenced
   stale        an old write could land, in a listed gap or not
   spared       a LUN that the faults of single LUNs leave out waits that long
   moved        there is a failover or a closed connection
@@ -52,6 +52,7 @@ COLUMNS: list[tuple[str, str, Callable[[Report], float]]] = [
     ("over 30 s", "plain", lambda r: any(times_out_alone(plain, ours) for ours, plain in pairs(r))),
     ("bystander", ">5s", lambda r: float(r["others"]) > NOTICEABLE_S),
     ("bystander", ">30s", lambda r: float(r["others"]) > GUEST_TIMEOUT_S),
+    ("bystander", "fenced", lambda r: int(r.get("others_fenced", 0)) > 0),
     ("mean", "detour", lambda r: max(ours for ours, _ in pairs(r))),
     ("mean", "plain", lambda r: max(plain for _, plain in pairs(r))),
     ("", "failovers", lambda r: int(r["failovers"])),
