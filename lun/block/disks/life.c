@@ -20,16 +20,21 @@ compare_writes(struct life *l, const struct traffic *t, uint64_t now_ms)
     struct lun_writes *w = &l->signs.writes;
     /* Linux prints the time with 32 bits. */
     uint32_t took_ms = (uint32_t)(t->writes_ms - l->writes_ms);
+    /* It also counts the writes that the array refuses, and their sectors. */
+    uint32_t errors = t->errors - l->errors;
 
+    if (t->uncounted)
+        w->done_ms = MAX(w->done_ms, l->signs.crowded_ms);
     if (t->writes > l->writes) {
         w->done_ms = l->sampled_ms;
-        if (t->written != l->written &&
+        if (t->written != l->written && t->writes - l->writes > errors &&
             took_ms / (t->writes - l->writes) < LUN_PROMPT_MS)
             w->prompt_ms = l->sampled_ms;
     }
     w->flowing_ms = t->writing ? MAX(w->flowing_ms, w->prompt_ms) : now_ms;
     l->written = t->written;
     l->writes = t->writes;
+    l->errors = t->errors;
     l->writes_ms = t->writes_ms;
 }
 
@@ -65,6 +70,8 @@ life_sample_disk(struct life *l, const struct traffic *t, uint64_t read_ms,
                  uint64_t now_ms)
 {
     compare(l, t, now_ms);
+    if (t->uncounted && t->commands == 0)
+        l->signs.writes.prompt_ms = now_ms;
     if (!read_ms || l->quiet_ms == now_ms || l->has_sent)
         return false;
     /* A read that others have overtaken is lost, unless the queue was full. */
@@ -78,12 +85,18 @@ bool
 life_sample_nvme(struct life *l, const struct traffic *t, uint64_t probe_ms,
                  uint64_t now_ms)
 {
+    bool probe_waits = probe_ms && probe_ms <= l->sampled_ms;
+
     /* What left the host before the probe does not show that it had room. */
-    if (!probe_ms || probe_ms > l->sampled_ms) {
+    if (!probe_waits) {
         l->commands = t->commands;
         l->has_sent = false;
     }
     compare(l, t, now_ms);
+    if (t->uncounted && probe_waits)
+        l->signs.held_ms = l->signs.crowded_ms = now_ms;
+    else if (t->uncounted)
+        life_note_read(l, now_ms);
     /* Growth disproves only a guessed share.  A busy queue grows to its limit. */
     if (!t->full || (l->has_sent && !t->exhausted))
         return false;

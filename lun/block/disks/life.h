@@ -3,7 +3,11 @@
  *
  * A full queue cannot be recognised by its depth, because LUNs share the tags and
  * the session's window.  But a read that leaves the host adds to the disk's commands
- * in flight.  While their number does not grow, Linux holds the read back. */
+ * in flight.  While their number does not grow, Linux holds the read back.
+ *
+ * A path without counters is not taken for idle.  Its full queue is assumed to move.
+ * A SCSI disk then shows prompt writes by holding no command.  An NVMe path shows
+ * none; it works while probes complete, and may be full while one waits. */
 #ifndef DETOUR_LUN_BLOCK_DISKS_LIFE_H
 #define DETOUR_LUN_BLOCK_DISKS_LIFE_H
 
@@ -18,6 +22,7 @@ struct life {
 
     /* private */
     uint64_t sectors, written, writes, writes_ms;
+    uint32_t errors;
     uint64_t commands; /* the fewest since quiet_ms */
     bool has_sent;     /* their number has grown since then */
     bool knows_port;

@@ -54,13 +54,33 @@ read_writing(const char *name, const char *attribute)
     return strtoull(rest, NULL, 10);
 }
 
+static bool
+is_off(const char *name, const char *attribute)
+{
+    char text[8];
+
+    return sysfs_read(name, attribute, text, sizeof text) == 0 &&
+           text[0] == '0';
+}
+
+static uint32_t
+read_hex(const char *disk, const char *attribute)
+{
+    char text[32];
+
+    sysfs_read(disk, attribute, text, sizeof text);
+    return (uint32_t)strtoul(text, NULL, 16);
+}
+
 struct traffic
 traffic_of_disk(const char *disk)
 {
     struct sysfs_load load = sysfs_load(disk);
     struct traffic t = read_stat(disk, "stat");
 
-    t.writing = read_writing(disk, "inflight");
+    t.uncounted = is_off(disk, "queue/iostats");
+    t.writing = t.uncounted ? load.commands : read_writing(disk, "inflight");
+    t.errors = read_hex(disk, "device/ioerr_cnt");
     t.commands = load.commands;
     t.full = load.full;
     /* Unlike load.refused, also while the disk is empty. */
@@ -71,10 +91,7 @@ traffic_of_disk(const char *disk)
 unsigned
 traffic_timeouts(const char *disk)
 {
-    char text[32];
-
-    sysfs_read(disk, "device/iotmo_cnt", text, sizeof text);
-    return (unsigned)strtoul(text, NULL, 16);
+    return read_hex(disk, "device/iotmo_cnt");
 }
 
 static struct traffic
@@ -98,6 +115,9 @@ traffic_of_nvme(const char *head, const struct nvme_path *p)
     snprintf(attribute, sizeof attribute, "device/%s/%s/inflight",
              p->controller, p->name);
     t.writing = read_writing(head, attribute);
+    snprintf(attribute, sizeof attribute, "device/%s/%s/queue/iostats",
+             p->controller, p->name);
+    t.uncounted = is_off(head, attribute);
     snprintf(attribute, sizeof attribute, "device/%s/sqsize", p->controller);
     tags = sysfs_read_number(head, attribute);
     /* A fabric reserves one tag for its Connect command. */
@@ -116,11 +136,9 @@ static uint32_t
 read_count(const char *disk, const char *address, const char *counter)
 {
     char attribute[ATTRIBUTE_MAX];
-    char text[32];
 
     snprintf(attribute, sizeof attribute, "device/../%s/%s", address, counter);
-    sysfs_read(disk, attribute, text, sizeof text);
-    return (uint32_t)strtoul(text, NULL, 16);
+    return read_hex(disk, attribute);
 }
 
 static void

@@ -12,11 +12,13 @@ struct traffic {
     uint64_t sectors;
     uint64_t written;           /* those of the writes */
     uint64_t writes, writes_ms; /* such a count, and the sum of their times */
-    uint64_t writing;           /* writes in flight */
-    uint64_t commands;          /* in flight */
-    bool full;                  /* they may have used up the queue */
-    bool exhausted; /* NVMe: they would fill it without other namespaces */
-    bool refused;   /* the array has sent one back, so Linux sends no more */
+    bool uncounted;    /* queue/iostats is 0: those above stand still */
+    uint64_t writing;  /* writes in flight; if uncounted, as commands */
+    uint32_t errors;   /* SCSI: commands that the array has refused */
+    uint64_t commands; /* in flight; on NVMe, 0 if uncounted */
+    bool full;         /* they may have used up the queue */
+    bool exhausted;    /* NVMe: they would fill it without other namespaces */
+    bool refused;      /* the array has sent one back, so Linux sends no more */
 };
 
 /* traffic_of_disk - of a SCSI disk.

@@ -176,6 +176,20 @@ test_writes_that_find_the_queue_full_are_not_prompt(void **state)
     assert_int_equal(later.flowing_ms, first.flowing_ms);
 }
 
+static void
+test_refused_writes_are_not_prompt(void **state)
+{
+    struct life l = {};
+    struct traffic t = {};
+
+    (void)state;
+    sample_writes(&l, t, 1000);
+    t = (struct traffic){.writes = 3, .written = 24, .errors = 3};
+    assert_int_equal(sample_writes(&l, t, 2000).prompt_ms, 0);
+    t = (struct traffic){.writes = 6, .written = 48, .errors = 4};
+    assert_int_equal(sample_writes(&l, t, 3000).prompt_ms, 2000);
+}
+
 int
 main(void)
 {
@@ -187,6 +201,7 @@ main(void)
         cmocka_unit_test(test_an_nvme_queue_that_grows_to_its_limit_is_full),
         cmocka_unit_test(test_writes_flow_only_while_they_are_prompt_or_absent),
         cmocka_unit_test(test_writes_that_find_the_queue_full_are_not_prompt),
+        cmocka_unit_test(test_refused_writes_are_not_prompt),
         cmocka_unit_test(test_a_lost_read_is_no_full_queue),
         cmocka_unit_test(test_a_read_that_adds_no_command_is_held),
         cmocka_unit_test(
