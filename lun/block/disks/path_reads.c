@@ -13,6 +13,12 @@
 /* An older result is left over from an earlier fault. */
 #define RECENT_MS 1000
 
+/* Fewer slow reads may be the array's tail, or the end of a pause. */
+static constexpr unsigned SLOW_MS = 100;
+static constexpr unsigned SLOW_READS = 3;
+static constexpr unsigned REST_FACTOR = 8;
+static constexpr unsigned REST_MOST_MS = 10000;
+
 struct args {
     struct device *device; /* a reference */
     char disk[SYSFS_NAME_MAX];
@@ -75,6 +81,24 @@ life_of(struct path_reads *all, const char *name)
     return oldest;
 }
 
+/* A read that has waited for room in the host says nothing about the array. */
+static void
+note_pace(struct path_reads *all, const struct life *l, uint64_t sent_ms,
+          uint64_t done_ms)
+{
+    uint64_t took_ms = done_ms - sent_ms;
+
+    if (took_ms < SLOW_MS || l->signs.crowded_ms >= sent_ms)
+        all->slow_in_a_row = 0;
+    else if (sent_ms >= all->slow_ms) { /* one pause counts once */
+        all->slow_in_a_row++;
+        all->slow_ms = done_ms;
+    }
+    all->rest_ms = all->slow_in_a_row < SLOW_READS
+                       ? 0
+                       : done_ms + MIN(REST_FACTOR * took_ms, REST_MOST_MS);
+}
+
 /* A path that is merely as slow as the others is not silent.  One that refuses
  * the read is, because Linux repeats its requests there. */
 static uint64_t
@@ -91,8 +115,10 @@ collect(struct block *b, bool *refused)
         bool done = job_wait(b->disks->read_jobs, &all->of[i].call, 1, 0) == 0;
         int err = done ? finish(all, i, &a) : -EINPROGRESS;
 
-        if (!err)
+        if (!err) {
             life_note_read(life_of(all, a.disk), a.done_ms);
+            note_pace(all, life_of(all, a.disk), sent_ms, a.done_ms);
+        }
         if (extra)
             continue;
         *refused |= in_use && (err == -EIO || err == -ENOLINK) &&
@@ -198,6 +224,7 @@ read_disks(struct block *b, struct device *d)
     size_t n = sysfs_disks(d->name, disks, LUN_PATH_MAX);
     struct sampled sampled = {0};
 
+    all->owed = clock_ms() < all->rest_ms;
     for (size_t i = 0; i < MIN(n, LUN_PATH_MAX); i++) {
         struct life *l = life_of(all, disks[i]);
         struct traffic t = traffic_of_disk(l->name);
@@ -205,12 +232,13 @@ read_disks(struct block *b, struct device *d)
         if (life_sample_disk(l, &t, newest_read_ms(all, l->name), clock_ms()))
             life_sample_port(l, traffic_of_port(l->name));
         add_sampled(&sampled, l, is_in_use(b, l->name));
-        start(b, d, l->name, n == 1);
+        if (!all->owed)
+            start(b, d, l->name, n == 1);
     }
     return sum_up(&sampled);
 }
 
-/* An NVMe path is in use while it has requests. */
+/* An NVMe path is in use while it has requests, or may have. */
 static void
 sample_nvme(struct path_reads *all, const char *head, uint64_t probe_ms,
             struct lun_path_reads *found)
@@ -225,7 +253,7 @@ sample_nvme(struct path_reads *all, const char *head, uint64_t probe_ms,
 
         if (life_sample_nvme(l, &t, probe_ms, clock_ms()))
             life_sample_port(l, traffic_of_controller(head, &paths[i]));
-        add_sampled(&sampled, l, t.commands > 0);
+        add_sampled(&sampled, l, t.commands > 0 || t.uncounted);
     }
     found->life = sum_up(&sampled);
     found->moving_ms = sampled.nused > 0 ? found->life.worked_ms : clock_ms();
@@ -235,17 +263,22 @@ struct lun_path_reads
 path_reads_step(void *opaque, bool send, uint64_t probe_ms)
 {
     struct block *b = opaque;
-    struct device *d = send ? block_device(b) : NULL;
+    struct path_reads *all = &b->disks->path_reads;
     struct lun_path_reads found = {0};
+    struct device *d = nullptr;
 
     found.answer_ms = collect(b, &found.refused);
+    if (send || (all->owed && clock_ms() >= all->rest_ms))
+        d = block_device(b);
     if (d && nvme_is_head(d->name))
-        sample_nvme(&b->disks->path_reads, d->name, probe_ms, &found);
+        sample_nvme(all, d->name, probe_ms, &found);
     else if (d)
         found.life = read_disks(b, d);
     device_put(d);
-    for (size_t i = 0; i < b->disks->path_reads.n; i++) {
-        const struct path_read *r = &b->disks->path_reads.of[i];
+    if (all->owed) /* the paths have not shown that they work */
+        found.pending_ms = clock_ms();
+    for (size_t i = 0; i < all->n; i++) {
+        const struct path_read *r = &all->of[i];
 
         if (!r->extra && is_in_use(b, r->disk) &&
             (!found.pending_ms || r->sent_ms < found.pending_ms))

@@ -3,6 +3,9 @@
  *
  * Linux chooses the path of each request, so soon every request and probe waits
  * on the silent one.  Only a read from each disk shows that another path works.
+ *
+ * If all those reads are slow, the array is overloaded, and the reads of all hosts
+ * could keep it so.  They then rest for several times as long as they took.
  */
 #ifndef DETOUR_LUN_BLOCK_PATH_READS_H
 #define DETOUR_LUN_BLOCK_PATH_READS_H
@@ -28,6 +31,10 @@ struct path_reads {
     size_t n;
     struct path_read of[PATH_READS_EACH * LUN_PATH_MAX];
     struct life lives[LUN_PATH_MAX];
+    unsigned slow_in_a_row; /* of the reads that have succeeded */
+    uint64_t slow_ms;       /* when the last of those ended */
+    uint64_t rest_ms;       /* none is sent before then */
+    bool owed;              /* reads were wanted during the rest */
 };
 
 /* path_reads_fini - abandon the reads in flight. */

@@ -29,7 +29,8 @@ read_namespace(const struct args *a, struct reader *reader)
     return reader_read(reader, a->device->fd, &v, 0) < 0 ? -errno : 0;
 }
 
-/* It stops at the first late read, since each costs Linux a timeout. */
+/* It stops at the first late read, since each costs Linux a timeout.  It also stops if
+ * the array is overloaded, which it would make worse. */
 static int
 read_often(void *arg)
 {
@@ -38,13 +39,16 @@ read_often(void *arg)
     struct reader reader = {0};
     int err = a->disk[0] ? disk_open(&disk, a->disk, O_RDONLY) : 0;
 
-    for (unsigned i = 0; i < PATH_TEST_READS && !err; i++) {
+    for (unsigned i = 0, slow = 0; i < PATH_TEST_READS && !err; i++) {
         uint64_t sent_ms = clock_ms();
 
         err = a->disk[0] ? disk_command(&disk, DISK_PROBE, 0, 0)
                          : read_namespace(a, &reader);
+        slow = clock_ms() >= sent_ms + PATH_TEST_SLOW_MS ? slow + 1 : 0;
         if (clock_ms() >= sent_ms + LUN_PROMPT_MS)
             err = -ETIMEDOUT;
+        else if (slow == PATH_TEST_SLOW_READS)
+            err = -EBUSY;
     }
     reader_fini(&reader);
     return err;

@@ -15,6 +15,10 @@
 #define PATH_TEST_READERS 4   /* for each path */
 #define PATH_TEST_READS   128 /* of each reader */
 
+/* A reader gives up with -EBUSY after so many slow reads in a row. */
+constexpr unsigned PATH_TEST_SLOW_READS = 5;
+constexpr unsigned PATH_TEST_SLOW_MS = 200;
+
 /* Starts zeroed. */
 struct path_test {
     struct job_group *jobs;
