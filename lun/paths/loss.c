@@ -52,9 +52,11 @@ is_overtaken(const struct loss_sample *s)
 }
 
 static bool
-has_waited_too_long(const struct loss *l, const struct loss_sample *s)
+has_waited_too_long(const struct loss *l, const struct loss_sample *s,
+                    uint64_t now_ms)
 {
-    return l->unexplained_ms >= patience_ms(s);
+    return l->unexplained_ms >= patience_ms(s) &&
+           now_ms >= s->oldest_ms + l->io_timeout_ms;
 }
 
 /* Behind a backlog the reads wait too, which a failover does end. */
@@ -73,6 +75,7 @@ loss_step(struct loss *l, const struct loss_sample *s, uint64_t now_ms)
 {
     if (s->oldest_ms != l->oldest_ms)
         *l = (struct loss){.timeout_ms = l->timeout_ms,
+                           .io_timeout_ms = l->io_timeout_ms,
                            .oldest_ms = s->oldest_ms,
                            .sampled_ms = now_ms};
     if (!s->oldest_ms || s->op == LUN_FLUSH)
@@ -84,6 +87,7 @@ loss_step(struct loss *l, const struct loss_sample *s, uint64_t now_ms)
         MIN(l->unexplained_ms, now_ms - MIN(explained_ms(s, now_ms), now_ms));
     l->read_was_late |= s->read_is_late;
     l->overtaken = is_overtaken(s);
-    l->lost |= has_waited_too_long(l, s);
+    l->doubtful = l->overtaken && l->unexplained_ms >= LUN_PROMPT_MS;
+    l->lost |= has_waited_too_long(l, s, now_ms);
     l->only_writes = l->lost && only_writes_hang(l, s);
 }

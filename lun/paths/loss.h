@@ -12,7 +12,8 @@
  *   a queue is full; for a write, one that moves    starts again
  *
  * The grace of busy.h lengthens that time.  A trim or zero gets the longest grace.
- * A flush is never lost, because no peer can show that its own would be faster. */
+ * A flush is never lost, because no peer can show that its own would be faster.
+ * Nor is any request before io_timeout. */
 #ifndef DETOUR_LUN_PATHS_LOSS_H
 #define DETOUR_LUN_PATHS_LOSS_H
 
@@ -33,11 +34,13 @@ struct loss_sample {
     unsigned grace_ms;   /* by busy_step */
 };
 
-/* Starts zeroed, but for timeout_ms.  All is about the oldest request. */
+/* Starts zeroed, but for the timeouts.  All is about the oldest request. */
 struct loss {
     unsigned timeout_ms; /* probe_timeout */
+    unsigned io_timeout_ms;
 
     bool overtaken; /* each path has completed a later command, unexplained */
+    bool doubtful;  /* it is overtaken, and has waited for LUN_PROMPT_MS */
     bool lost;
     /* It is a lost write, no write has completed since, and no read was late.
      * The array may be holding the writes of all hosts. */

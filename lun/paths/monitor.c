@@ -547,6 +547,19 @@ tell_lun(struct monitor *m)
     lun_fail_queued(m->lun, lost);
 }
 
+static void
+test_paths(struct monitor *m)
+{
+    struct tester_need need = {
+        .peer_asks = atomic_exchange(&m->test_wanted, false),
+        .request_ms = m->loss.doubtful ? m->requests.oldest_ms : 0,
+    };
+
+    if (!verdict_usable(&m->now.verdict))
+        need = (struct tester_need){};
+    tester_step(&m->tester, m->lun, &m->survey, &need, m->now.evidence_ms);
+}
+
 /* done: a probe that finished, or NULL. */
 static void
 look(struct monitor *m, const struct prober_result *done)
@@ -596,10 +609,7 @@ look(struct monitor *m, const struct prober_result *done)
     send_probe(m, kicked || differs);
     note_evidence(m, was_lost);
     note_loss(m);
-    tester_step(&m->tester, m->lun, &m->survey,
-                atomic_exchange(&m->test_wanted, false) &&
-                    verdict_usable(&m->now.verdict),
-                m->now.evidence_ms);
+    test_paths(m);
     publish(m, verdict_usable(&m->now.verdict) &&
                    (!was_usable || m->now.lun.paths_good > before.paths_good));
     if (news && m->opt.changed)
@@ -787,6 +797,7 @@ monitor_start(struct lun *l, const struct monitor_options *opt)
     m->opt = *opt;
     m->survey.timeout_ms = m->busy.timeout_ms = opt->probe_timeout_ms;
     m->loss.timeout_ms = m->probe_loss.timeout_ms = opt->probe_timeout_ms;
+    m->loss.io_timeout_ms = m->probe_loss.io_timeout_ms = opt->io_timeout_ms;
     m->tester.name = opt->name;
     m->evidence_limit = (struct limit){.burst = EVIDENCE_BURST,
                                        .every_ms = opt->probe_interval_ms};

@@ -2,6 +2,8 @@
 /* Counts the moves from one late route to the next. */
 #include "plugin/route/decide/chase.h"
 
+#include <sys/param.h>
+
 /* Only signs of life keep a late route from being noticed for so long. */
 #define SEEMED_BUSY_MS 4000
 
@@ -31,11 +33,28 @@ chase_arrived(struct chase *c, const struct fault_state *fault,
         /* Another plugin's fence breaks the connection to a peer. */
         c->fled = fault->kind == FAULT_GONE && has_just_fled(c, now_ms);
     }
+    if (fault->kind != FAULT_GONE)
+        c->lost_after_ms =
+            fault->loses ? fault->noticed_ms - fault->began_ms : 0;
     c->arrived_ms = now_ms;
 }
 
+void
+chase_note_wait(struct chase *c, uint64_t oldest_ms, uint64_t now_ms)
+{
+    if (c->lost_after_ms && oldest_ms >= MAX(c->lost_after_ms, SEEMED_BUSY_MS))
+        c->futile_ms = now_ms;
+}
+
+bool
+chase_was_futile(const struct chase *c, uint64_t now_ms)
+{
+    return c->futile_ms && now_ms < c->futile_ms + CHASE_FUTILE_MS;
+}
+
 uint64_t
-chase_patience_ms(const struct chase *c, uint64_t waited_ms, uint64_t now_ms)
+chase_patience_ms(const struct chase *c, const struct fault_state *fault,
+                  uint64_t waited_ms, uint64_t now_ms)
 {
     bool same_request = c->moves > 0 && has_moved_request(c, waited_ms, now_ms);
     bool in_a_row =
@@ -44,6 +63,8 @@ chase_patience_ms(const struct chase *c, uint64_t waited_ms, uint64_t now_ms)
 
     if (!same_request && !in_a_row)
         return 0;
+    if (same_request && c->lost_after_ms && fault->loses)
+        return CHASE_LINUX_MS;
     for (unsigned i = 1; i < c->moves && ms < CHASE_MOST_MS; i++)
         ms *= 2;
     return ms;

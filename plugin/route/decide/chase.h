@@ -9,6 +9,9 @@
  * - Two late routes have just been left, or one that had seemed busy.  The slow
  *   writes may be those of another plugin, which share the host's queues and key.
  *
+ * A request counts as lost only once.  If it seems lost again, it is slow on any
+ * host, and gets CHASE_LINUX_MS.
+ *
  * A route that has failed is still left at once.
  *
  * Waiting never makes a stale write possible.  No I/O, clock or thread. */
@@ -24,12 +27,20 @@
 #define CHASE_MOST_MS   32000 /* beyond Linux's timeout for a command */
 #define CHASE_FORGET_MS 60000
 
+/* Linux aborts and repeats a command after 30 s, or twice that over iSCSI. */
+constexpr unsigned CHASE_LINUX_MS = 60000;
+/* For how long a move that did not help is remembered. */
+constexpr unsigned CHASE_FUTILE_MS = 3600000;
+
 /* All zeroes: nothing has happened. */
 struct chase {
     unsigned moves;      /* from a late route, in this chase */
     bool fled;           /* no planned move has followed them */
     bool seemed_busy;    /* the last of those routes did */
     uint64_t arrived_ms; /* when the last move of any kind ended */
+    /* If the route has fled from a lost request: how long that had waited; or 0. */
+    uint64_t lost_after_ms;
+    uint64_t futile_ms; /* when the next route was last just as late; or 0 */
 };
 
 /* chase_arrived - another route serves.
@@ -39,8 +50,15 @@ struct chase {
 void chase_arrived(struct chase *c, const struct fault_state *fault,
                    uint64_t waited_ms, uint64_t now_ms);
 
+/* chase_note_wait - the route has had its oldest request for oldest_ms. */
+void chase_note_wait(struct chase *c, uint64_t oldest_ms, uint64_t now_ms);
+
+/* chase_was_futile - has a recent move for a lost request not helped? */
+bool chase_was_futile(const struct chase *c, uint64_t now_ms);
+
 /* chase_patience_ms - for how long the route may be late before it is left. */
-uint64_t chase_patience_ms(const struct chase *c, uint64_t waited_ms,
+uint64_t chase_patience_ms(const struct chase *c,
+                           const struct fault_state *fault, uint64_t waited_ms,
                            uint64_t now_ms);
 
 #endif

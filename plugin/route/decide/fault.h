@@ -45,6 +45,7 @@ struct fault_state {
     uint64_t began_ms;
     uint64_t noticed_ms; /* when it became of this kind */
     uint64_t fresh_ms;   /* older evidence does not count */
+    bool loses;          /* it is late, and loses commands on paths that work */
     bool nvme;           /* the route is a local NVMe device */
 };
 

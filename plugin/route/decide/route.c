@@ -452,13 +452,24 @@ awaits_busy_peer(const struct route *r, const struct scene *s)
            s->now_ms < r->fault.noticed_ms + CHASE_MOST_MS;
 }
 
+/* A failback would abandon the request that hangs, and fence the peer. */
+static bool
+awaits_hung_request(const struct route *r, const struct scene *s)
+{
+    bool peer_works = r->fault.kind == FAULT_NONE || route_is_busy(r, s);
+
+    return s->view->hung &&
+           ((peer_works && s->view->oldest_ms < CHASE_LINUX_MS) ||
+            route_wait_for_peer(r, s));
+}
+
 static bool
 may_return(const struct route *r, const struct scene *s)
 {
     return !r->manual && !r->latch.shut && may_go_home(s) &&
-           !(s->view->hung && route_wait_for_peer(r, s)) &&
-           !awaits_busy_peer(r, s) && s->view->local_registered &&
-           fit_ms(r, s) != 0 && s->now_ms >= return_ms(r, s);
+           !awaits_hung_request(r, s) && !awaits_busy_peer(r, s) &&
+           s->view->local_registered && fit_ms(r, s) != 0 &&
+           s->now_ms >= return_ms(r, s);
 }
 
 static enum route_do

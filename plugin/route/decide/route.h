@@ -288,7 +288,7 @@ void route_left(struct route *r);
 unsigned route_news_ms(const struct route *r, const struct route_options *opt,
                        const struct route_view *view, uint64_t now_ms);
 
-/* route_peers_to_test - the set of peers whose paths a move needs tested. */
+/* route_peers_to_test - the peer whose paths are to be tested now, as a set. */
 uint64_t route_peers_to_test(const struct route *r, const struct scene *s);
 
 /* route_spares_others - does the route wait for Linux without a limit, because a

@@ -6,6 +6,9 @@
 
 #include "plugin/route/decide/suspects.h"
 
+/* Enough for a test on an array that completes reads in 5 ms. */
+static constexpr unsigned TEST_TURN_MS = 1500;
+
 uint64_t
 route_peer_wait_ms(const struct route *r, const struct scene *s)
 {
@@ -41,6 +44,11 @@ route_note_fault(struct route *r, const struct scene *s)
     else if (!route_holds(r->phase))
         r->fault = (struct fault_state){0};
     r->called_off &= r->fault.kind != FAULT_NONE;
+    if (!route_holds(r->phase)) {
+        r->fault.loses =
+            r->fault.kind == FAULT_LATE && route_loses_commands(r, s);
+        chase_note_wait(&r->chase, v->oldest_ms, s->now_ms);
+    }
     r->fault.nvme = r->served_by == ROUTE_SELF && v->local_nvme;
     /* Some arrays run no other command during a fence. */
     if (r->fencer != ROUTE_SELF && v->peers[r->fencer].stalled &&
@@ -224,18 +232,37 @@ route_news_ms(const struct route *r, const struct route_options *opt,
 
 /* A test can take long on a busy array, so for lost commands it runs while the
  * budget lasts.  A silent path is mostly given up before that ends. */
+static bool
+is_worth_a_test(const struct route *r, const struct scene *s, int peer)
+{
+    const struct route_peer *p = &s->view->peers[peer];
+
+    return peer != r->served_by && p->ready && p->tests &&
+           !evidence_is_lossy(p->evidence_ms, s->now_ms) &&
+           (route_loses_commands(r, s) || may_open(r, s, peer, false));
+}
+
+/* Tests load the array, so the peers take turns until one has passed.  The first
+ * turn is that of the peer that choose() prefers among equals. */
 uint64_t
 route_peers_to_test(const struct route *r, const struct scene *s)
 {
-    uint64_t peers = 0;
+    uint64_t turn = (s->now_ms - r->fault.noticed_ms) / TEST_TURN_MS;
+    int peers[ROUTE_PEERS_MAX];
+    unsigned n = 0;
 
-    if (!route_needs_test(r, s) || route_spares_others(r, s))
+    if (!route_needs_test(r, s) || route_spares_others(r, s) ||
+        route_sits_out(r, s))
         return 0;
-    for (int i = 0; i < (int)s->opt->npeers; i++)
-        if (i != r->served_by && lacks_test(r, s, i) &&
-            (route_loses_commands(r, s) || may_open(r, s, i, false)))
-            peers |= route_bit(i);
-    return peers;
+    for (int i = 0; i < (int)s->opt->npeers; i++) {
+        if (!is_worth_a_test(r, s, i))
+            continue;
+        if (!lacks_test(r, s, i) && loses_nothing(r, s, i))
+            return 0;
+        if (lacks_test(r, s, i))
+            peers[n++] = i;
+    }
+    return n > 0 ? route_bit(peers[(s->opt->spread + turn) % n]) : 0;
 }
 
 bool

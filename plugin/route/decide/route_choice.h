@@ -61,6 +61,9 @@ bool route_has_waited_enough(const struct route *r, const struct scene *s);
 enum wait_reason route_wait_for(const struct route *r, const struct scene *s,
                                 int to);
 
+/* route_sits_out - is the late request probably only slow, and not worth a move? */
+bool route_sits_out(const struct route *r, const struct scene *s);
+
 /* route_is_busy - is the route late, but probably only because of its load? */
 bool route_is_busy(const struct route *r, const struct scene *s);
 

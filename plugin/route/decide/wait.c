@@ -8,6 +8,8 @@
 #define KEY_GAP_MS 4000 /* between two changes of the LUN's keys */
 /* Linux times out a dropped read after 30 s, and several fences take a while. */
 #define DROPPED_WAIT_MS 45000
+/* A move in vain costs a slow request the time that it has waited, and the fence. */
+static constexpr unsigned TRY_MS = 9500;
 
 const struct wait_row wait_table[WAIT_REASONS] = {
     [WAIT_START] = {"start", WAIT_OPTIONAL, "the previous plugin's route",
@@ -291,16 +293,44 @@ peer_is_busy(const struct route *r, const struct scene *s)
             (said_ms && s->now_ms < said_ms + s->opt->probe_timeout_ms));
 }
 
+/* Nothing but the request's age shows a fault.  The host has also passed a test since,
+ * unless a recent move has shown that the array has such requests. */
+static bool
+seems_only_slow(const struct route *r, const struct scene *s)
+{
+    const uint64_t *ms = route_evidence(r, s);
+
+    return r->fault.loses && has_working_path(r, s) &&
+           !route_only_writes_hang(r, s) &&
+           ms[EVIDENCE_IMPAIRED] < r->fault.began_ms &&
+           (ms[EVIDENCE_TESTED] >= r->fault.began_ms ||
+            chase_was_futile(&r->chase, s->now_ms));
+}
+
+/* A move starts a slow request again, and fences the host that has it.  That is
+ * worth one early try from the local paths, unless the last one did not help. */
+bool
+route_sits_out(const struct route *r, const struct scene *s)
+{
+    uint64_t late_ms = MAX(s->now_ms - r->fault.began_ms, s->view->waited_ms);
+    bool may_try = r->served_by == ROUTE_SELF && late_ms < TRY_MS &&
+                   !chase_was_futile(&r->chase, s->now_ms);
+
+    return seems_only_slow(r, s) && !may_try &&
+           s->now_ms < r->fault.noticed_ms + CHASE_LINUX_MS;
+}
+
 /* Local paths that show life do not count as late in the first place. */
 bool
 route_is_busy(const struct route *r, const struct scene *s)
 {
     uint64_t patience_ms =
-        chase_patience_ms(&r->chase, s->view->waited_ms, s->now_ms);
+        chase_patience_ms(&r->chase, &r->fault, s->view->waited_ms, s->now_ms);
 
     if (r->fault.kind != FAULT_LATE)
         return false;
     return s->now_ms < r->fault.noticed_ms + patience_ms ||
+           route_sits_out(r, s) ||
            (r->served_by != ROUTE_SELF && peer_is_busy(r, s));
 }
 

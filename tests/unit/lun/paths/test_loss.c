@@ -18,6 +18,7 @@
 struct scene {
     struct loss_sample sample;
     unsigned silent_ms, full_ms, backlog_ms, slow_work_ms, writes_ms;
+    unsigned io_timeout_ms;
 };
 
 static struct loss loss;
@@ -28,7 +29,7 @@ play(struct scene c)
 {
     struct loss_sample s = c.sample;
 
-    loss = (struct loss){.timeout_ms = 750};
+    loss = (struct loss){.timeout_ms = 750, .io_timeout_ms = c.io_timeout_ms};
     s.oldest_ms = SENT_MS;
     for (unsigned ms = 0; ms < NEVER; ms += STEP_MS) {
         uint64_t now_ms = SENT_MS + ms;
@@ -61,6 +62,13 @@ test_an_overtaken_request_is_lost(void **state)
     assert_lost_after((struct scene){.sample.op = LUN_READ}, LOSS_MS);
     assert_true(loss.overtaken);
     assert_false(loss.only_writes);
+}
+
+static void
+test_no_request_is_lost_before_io_timeout(void **state)
+{
+    (void)state;
+    assert_int_equal(play((struct scene){.io_timeout_ms = 40000}), 40000);
 }
 
 static void
@@ -122,6 +130,7 @@ main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_an_overtaken_request_is_lost),
+        cmocka_unit_test(test_no_request_is_lost_before_io_timeout),
         cmocka_unit_test(test_each_explanation_puts_that_off),
         cmocka_unit_test(
             test_a_full_queue_explains_a_write_only_while_it_moves),

@@ -12,6 +12,8 @@ static const struct fault_state planned = {.kind = FAULT_NONE};
 static const struct fault_state gone = {.kind = FAULT_GONE};
 static const struct fault_state late = {.kind = FAULT_LATE, .noticed_ms = 750};
 static const struct fault_state busy = {.kind = FAULT_LATE, .noticed_ms = 5000};
+static const struct fault_state lost = {
+    .kind = FAULT_LATE, .noticed_ms = 7000, .loses = true};
 
 static void
 test_a_moved_request_gets_twice_the_time_after_each_move(void **state)
@@ -20,13 +22,13 @@ test_a_moved_request_gets_twice_the_time_after_each_move(void **state)
 
     (void)state;
     chase_arrived(&c, &late, 1000, 1000);
-    assert_int_equal(chase_patience_ms(&c, 2000, 2000), 8000);
+    assert_int_equal(chase_patience_ms(&c, &late, 2000, 2000), 8000);
     chase_arrived(&c, &late, 10000, 10000);
-    assert_int_equal(chase_patience_ms(&c, 11000, 11000), 16000);
+    assert_int_equal(chase_patience_ms(&c, &late, 11000, 11000), 16000);
     chase_arrived(&c, &late, 30000, 30000);
-    assert_int_equal(chase_patience_ms(&c, 31000, 31000), 32000);
+    assert_int_equal(chase_patience_ms(&c, &late, 31000, 31000), 32000);
     chase_arrived(&c, &late, 100000, 100000);
-    assert_int_equal(chase_patience_ms(&c, 101000, 101000), 32000);
+    assert_int_equal(chase_patience_ms(&c, &late, 101000, 101000), 32000);
 }
 
 static void
@@ -36,10 +38,10 @@ test_new_requests_wait_only_after_two_moves_and_for_a_minute(void **state)
 
     (void)state;
     chase_arrived(&c, &late, 900, 1000);
-    assert_int_equal(chase_patience_ms(&c, 900, 3000), 0);
+    assert_int_equal(chase_patience_ms(&c, &late, 900, 3000), 0);
     chase_arrived(&c, &late, 900, 3000);
-    assert_int_equal(chase_patience_ms(&c, 900, 5000), 16000);
-    assert_int_equal(chase_patience_ms(&c, 900, 63000), 0);
+    assert_int_equal(chase_patience_ms(&c, &late, 900, 5000), 16000);
+    assert_int_equal(chase_patience_ms(&c, &late, 900, 63000), 0);
 }
 
 static void
@@ -50,9 +52,9 @@ test_a_failback_ends_the_chase_but_a_lost_peer_does_not(void **state)
     (void)state;
     chase_arrived(&c, &busy, 5000, 6000);
     chase_arrived(&c, &gone, 0, 7000);
-    assert_int_equal(chase_patience_ms(&c, 900, 9000), 8000);
+    assert_int_equal(chase_patience_ms(&c, &late, 900, 9000), 8000);
     chase_arrived(&c, &planned, 0, 20000);
-    assert_int_equal(chase_patience_ms(&c, 900, 22000), 0);
+    assert_int_equal(chase_patience_ms(&c, &late, 900, 22000), 0);
 }
 
 static void
@@ -63,7 +65,38 @@ test_failed_routes_begin_no_chase(void **state)
     (void)state;
     chase_arrived(&c, &gone, 1000, 1000);
     chase_arrived(&c, &gone, 2000, 2000);
-    assert_int_equal(chase_patience_ms(&c, 3000, 3000), 0);
+    assert_int_equal(chase_patience_ms(&c, &late, 3000, 3000), 0);
+}
+
+static void
+test_a_request_counts_as_lost_only_once(void **state)
+{
+    struct chase c = {};
+
+    (void)state;
+    chase_arrived(&c, &lost, 8000, 8000);
+    assert_int_equal(chase_patience_ms(&c, &lost, 15000, 15000),
+                     CHASE_LINUX_MS);
+    /* Not for a route that has stopped responding, nor for another request. */
+    assert_int_equal(chase_patience_ms(&c, &late, 15000, 15000), 8000);
+    assert_int_equal(chase_patience_ms(&c, &lost, 7000, 20000), 8000);
+}
+
+static void
+test_a_move_was_futile_if_the_next_route_is_as_late(void **state)
+{
+    struct chase c = {};
+
+    (void)state;
+    chase_arrived(&c, &lost, 8000, 8000);
+    chase_arrived(&c, &gone, 0, 9000);
+    chase_note_wait(&c, 6900, 20000);
+    assert_false(chase_was_futile(&c, 20000));
+    chase_note_wait(&c, 7000, 20100);
+    chase_arrived(&c, &planned, 0, 300000);
+    chase_note_wait(&c, 9000, 400000);
+    assert_true(chase_was_futile(&c, 20000 + CHASE_FUTILE_MS));
+    assert_false(chase_was_futile(&c, 20100 + CHASE_FUTILE_MS));
 }
 
 int
@@ -77,6 +110,8 @@ main(void)
         cmocka_unit_test(
             test_a_failback_ends_the_chase_but_a_lost_peer_does_not),
         cmocka_unit_test(test_failed_routes_begin_no_chase),
+        cmocka_unit_test(test_a_request_counts_as_lost_only_once),
+        cmocka_unit_test(test_a_move_was_futile_if_the_next_route_is_as_late),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
