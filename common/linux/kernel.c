@@ -51,8 +51,8 @@ kernel_is_untested(const char *release)
     return is_before(parse(KERNEL_NEWEST_TESTED), v.major, v.minor);
 }
 
-/* Ubuntu keeps the patch level at 0.  Proxmox VE builds on Ubuntu's 6.17, and no
- * build of it is known to have the fix. */
+/* Ubuntu keeps the patch level at 0.  Proxmox VE builds on Ubuntu's 6.17, and its
+ * 6.17.13-14 is the first on Ubuntu's -41. */
 bool
 kernel_ublk_add_crashes(const char *release)
 {
@@ -63,7 +63,7 @@ kernel_ublk_add_crashes(const char *release)
     if (!is_series(v, 6, 17))
         return false;
     if (strstr(release, "-pve"))
-        return v.patch > 13 || (v.patch == 13 && v.build >= 4);
+        return v.patch == 13 && v.build >= 4 && v.build <= 13;
     return v.patch == 0 &&
            ((v.build >= 24 && v.build <= 40) || v.build >= UBUNTU_FLAVOURS);
 }

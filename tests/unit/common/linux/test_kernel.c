@@ -26,6 +26,7 @@ static const struct {
     {"6.17.13-3-pve", false, true, false},
     {"6.17.13-4-pve", true, true, false},
     {"6.17.13-13-pve", true, true, false},
+    {"6.17.13-14-pve", false, true, false},
     {"6.18.0-9-generic", true, true, false},
     {"6.18.3", false, true, false},
     {"6.18.4-arch1-1", true, true, false},
