@@ -1,57 +1,12 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# The hosts of health.sh, and a browser for their status pages.  Screenshots go to
-# $BUILD/screenshots.
+# The hosts of health.sh, and a browser for their status pages.
 # shellcheck shell=bash
 
 # shellcheck source=tests/lib/health.sh
 . "$(dirname "${BASH_SOURCE[0]}")/health.sh"
+# shellcheck source=tests/lib/browser.sh
+. "$(dirname "${BASH_SOURCE[0]}")/browser.sh"
 
-for program in chromium chromium-browser google-chrome; do
-    found=$(command -v "$program") && break
-done
-[[ $found ]] || skip_all "chromium is not installed"
 cp "$BUILD/detour-health" "$dir"
 pki_up >"$dir/pki.log" 2>&1 || bail_out "detour-pki: $(tail -1 "$dir/pki.log")"
-shots=$BUILD/screenshots
-mkdir -p "$shots"
-
-coproc BROWSER { python3 "$TOP/tests/lib/browser.py"; }
-PIDS[browser]=$BROWSER_PID
-
-# browse COMMAND... - its answer is in $answer.
-browse() {
-    local command=$*
-    echo "${command//$'\n'/ }" >&"${BROWSER[1]}"
-    read -r -t 60 answer <&"${BROWSER[0]}" || answer="failed: it says nothing"
-    echo "$answer"
-    [[ $answer == ok* ]]
-}
-
-# shows NAME MS EXPRESSION - one line of TAP.
-shows() {
-    check "$1" browse wait "$2" "$3"
-}
-
-# A mark of that class and word stands in what the selector finds.
-marked() { # SELECTOR CLASS WORD
-    echo "[...document.querySelectorAll('$1 .mark.$2')].some(" \
-        "e => e.textContent.includes('$3'))"
-}
-
-# pictures NAME - on a desktop and on a telephone, where nothing is cut off.
-pictures() {
-    browse size 360 800 >/dev/null
-    check "$1 fits a telephone" browse wait 1000 \
-        'document.documentElement.scrollWidth <= innerWidth &&
-         [...document.querySelectorAll(".matrix td")].every(
-             e => e.getBoundingClientRect().right <= innerWidth)'
-    check "$1 on a telephone is pictured" browse shot "$shots/$1-phone.png"
-    browse size 1280 900 >/dev/null
-    check "$1 is pictured" browse shot "$shots/$1.png"
-}
-
-browser_stop() {
-    kill "${PIDS[browser]}" # its end of the pipe is its standard input
-    wait "${PIDS[browser]}" 2>/dev/null
-    unset "PIDS[browser]"
-}
+browser_start
