@@ -90,7 +90,7 @@ write_cell(FILE *f, const json_t *column, const json_t *cell)
     markup(f, "\">");
     markup_mark(f, class, states);
     if (single && field_has(first, "since_s"))
-        tell(f, first, " <small>for {since_s}</small>");
+        tell(f, first, " <small class=\"age\">for {since_s}</small>");
     if (single && strcmp(class, "pass") && *field_text(first, "reason")) {
         char reason[600];
 
