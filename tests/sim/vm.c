@@ -173,7 +173,7 @@ draw_op(bool writes)
 
     if (site.load == LOAD_ZEROES && one_in(2))
         return one_in(2) ? LUN_ZERO : LUN_TRIM;
-    return writes ? LUN_WRITE : ops[dice(COUNT(ops))];
+    return writes ? LUN_WRITE : ops[dice(COUNT(ops) - (site.zeroes ? 0 : 2))];
 }
 
 static void

@@ -11,14 +11,14 @@ STAYS='failovers + fences == 0'
 
 for san in initiator=fc transport=nvme; do
     check "$san: a host whose writes hang leaves for a peer whose writes complete" \
-        holds 'failovers == 1 && h[1] < 10' "${site[@]}" $san story='hang:1+25'
+        holds 'failovers == 1 && h[1] < 10' "${site[@]}" $san zeroes=no story='hang:1+25'
     check "$san: it stays if the writes of all hosts hang" \
         holds "$STAYS" "${site[@]}" $san story=hang+25
 done
 check "a host leaves a lossy link once, and stays away although probes pass" \
     holds 'failovers == 1 && frozen < 20' "${site[@]}" initiator=fc think_ms=100 loss=30 story=lossy:1/0+100
 check "it leaves a serving peer whose writes hang" \
-    holds 'h[1] < 12' "${site[@]}" initiator=fc story='unplug:1+40 hang:2@3+25'
+    holds 'h[1] < 12' "${site[@]}" initiator=fc zeroes=no story='unplug:1+40 hang:2@3+25'
 check "all hosts stay while a shared port loses commands" \
     holds "$STAYS" "${site[@]}" think_ms=100 loss=100 story=lossy/0+50
 check "also after one has lost them all for a while" holds "$STAYS" "${site[@]}" story=lose/0+20

@@ -38,7 +38,6 @@ for san in initiator=fc transport=nvme; do
         holds "$STAYS" "${site[@]}" think_ms=100 $san iostats=no story=hang+25
     check "$san: nor for a burst" holds "$STAYS" $san iostats=no story=burst:1
 done
-# A zero that hangs gets 20 s.
 check "without counters, a host whose writes hang still leaves" \
-    holds 'failovers == 1 && h[1] < 22' "${site[@]}" initiator=fc iostats=no story=hang:1+28
+    holds 'failovers == 1 && h[1] < 10' "${site[@]}" initiator=fc iostats=no zeroes=no story=hang:1+28
 tap_end
