@@ -134,6 +134,8 @@ disk_run(const struct disk *to, const struct helper_request *r, void *data)
         return sg_empty_write(fd);
     case DISK_FLUSH:
         return flush(fd);
+    case DISK_READ_CACHE:
+        return sg_read_cache(fd);
     case DISK_IS_SCSI:
         return sg_is_scsi(fd);
     case DISK_READ_KEYS:

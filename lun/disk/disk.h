@@ -27,6 +27,7 @@ enum disk_command {
     DISK_CAN_RESET, /* sg_reset_lun, dry */
     DISK_EMPTY_WRITE, /* sg_empty_write */
     DISK_FLUSH,       /* sg_flush or nvme_command_flush */
+    DISK_READ_CACHE,  /* sg_read_cache */
 
     DISK_REGISTER,      /* pr_block_register */
     DISK_REPLACE,       /* pr_block_replace */

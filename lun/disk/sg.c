@@ -6,6 +6,7 @@
 #include <scsi/sg.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 
 #include "lun/disk/sense.h"
 
@@ -24,6 +25,9 @@
 #define COMMAND_TIMEOUT_MS 30000 /* the kernel's own for SCSI disks */
 #define SYNCHRONIZE_CACHE_10 0x35
 #define UNIT_ATTENTIONS    5     /* one for each event; they come once each */
+
+constexpr uint8_t MODE_CACHING = 0x08; /* the page */
+constexpr uint8_t MODE_WCE = 0x04;
 
 static _Thread_local bool lost_write;
 
@@ -133,6 +137,28 @@ sg_flush(int fd)
     if (v.action == SENSE_FAIL || v.error == -ENODATA)
         return v.error;
     return -ENOLINK;
+}
+
+int
+sg_mode_has_cache(const uint8_t *data, int n)
+{
+    if (n < 4)
+        return -EOPNOTSUPP;
+    n = MIN(n, data[0] + 1);
+    for (int at = 4 + data[3]; at + 2 < n; at += 2 + data[at + 1])
+        if ((data[at] & 0x7F) == MODE_CACHING)
+            return (data[at + 2] & MODE_WCE) != 0;
+    return -EOPNOTSUPP;
+}
+
+int
+sg_read_cache(int fd)
+{
+    uint8_t data[64];
+    const uint8_t cdb[6] = {0x1A, 0x08, MODE_CACHING, 0, sizeof data};
+    int n = sg_read(fd, cdb, sizeof cdb, data, sizeof data);
+
+    return n < 0 ? n : sg_mode_has_cache(data, n);
 }
 
 bool

@@ -46,6 +46,16 @@ int sg_empty_write(int fd);
  */
 int sg_flush(int fd);
 
+/* sg_read_cache - is the LUN's volatile write cache turned on?
+ *
+ * returns: 1 or 0; -EOPNOTSUPP it has no caching mode page; others as sg_read */
+int sg_read_cache(int fd);
+
+/* sg_mode_has_cache - the same from n bytes of an answer to MODE SENSE (6); pure.
+ *
+ * source:  SPC-4 7.5.5 and 7.5.7; SBC-3 6.5.5 */
+int sg_mode_has_cache(const uint8_t *data, int n);
+
 /* sg_take_lost_write - has a command of this thread met a deferred error since
  * the last call?  It says that an acknowledged write was lost, and the array
  * reports it once. */

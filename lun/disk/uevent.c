@@ -33,6 +33,8 @@ kind_of(const char *subsystem, const char *dm_action, const char *attention)
 {
     if (strncmp(subsystem, "nvme", 4) == 0)
         return UEVENT_NVME;
+    if (strcmp(attention, "MODE_PARAMETERS_CHANGED") == 0)
+        return UEVENT_MODE;
     if (strcmp(subsystem, "scsi") == 0)
         return tells_of_volume(attention) ? UEVENT_VOLUME : UEVENT_OTHER;
     if (strcmp(subsystem, "block") != 0)
@@ -81,6 +83,7 @@ uevent_kind_name(enum uevent_kind k)
         [UEVENT_PATH_FAILED] = "path failed",
         [UEVENT_PATH_REINSTATED] = "path reinstated",
         [UEVENT_VOLUME] = "another volume?",
+        [UEVENT_MODE] = "mode pages changed",
     };
 
     return names[k];

@@ -17,6 +17,7 @@ enum uevent_kind {
     UEVENT_PATH_FAILED,     /* dm-multipath sends nothing over it any more */
     UEVENT_PATH_REINSTATED, /* and it does again */
     UEVENT_VOLUME,          /* a SCSI disk may be another volume now */
+    UEVENT_MODE,            /* its mode pages have changed; named as above */
 };
 
 struct uevent {

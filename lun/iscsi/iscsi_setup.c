@@ -20,6 +20,7 @@
 
 #include "lun/disk/identity.h"
 #include "lun/disk/quirk.h"
+#include "lun/disk/sg.h"
 #include "lun/iscsi/iscsi_impl.h"
 
 #define VPD_IDENTIFICATION 0x83
@@ -27,7 +28,6 @@
 #define VPD_PROVISIONING   0xB2
 #define VPD_MAX            1024
 #define MODE_MAX           252
-#define MODE_CACHING       0x08
 #define CAPACITY_LEN       32
 #define GROUPS_MAX         4096 /* bytes that tell of groups of ports */
 
@@ -251,17 +251,17 @@ learn_provisioning(const struct iscsi_control *c, struct iscsi_info *info)
 static void
 parse_mode(const uint8_t *header, int n, struct iscsi_info *info)
 {
+    int cache;
+
     info->mode_known = n != -EBADE;
     info->mode_read = n >= 3;
     if (!info->mode_read)
         return;
     info->readonly = header[2] & 0x80;
     info->fua = header[2] & 0x10;
-    n = MIN(n, header[0] + 1);
-    /* SPC-4 7.5.5 and 7.5.7; SBC-3 6.5.5 */
-    for (int at = 4 + header[3]; at + 2 < n; at += 2 + header[at + 1])
-        if ((header[at] & 0x7F) == MODE_CACHING)
-            info->write_cache = header[at + 2] & 0x04;
+    cache = sg_mode_has_cache(header, n);
+    if (cache >= 0)
+        info->write_cache = cache;
 }
 
 /* Persistent reservations let TEST UNIT READY in, only the older ones do not

@@ -13,7 +13,7 @@ block_disks_init(struct block *b, const struct lun_options *opt)
         return -ENOMEM;
     b->disks->pauses = pause_open(opt->rundir);
     b->disks->read_jobs = job_group_create(1);
-    if (!b->disks->read_jobs)
+    if (!b->disks->read_jobs || block_cache_init(b) < 0)
         return -ENOMEM;
     return block_same_init(b, opt->probe_timeout_ms);
 }
@@ -24,6 +24,7 @@ block_disks_fini(struct block *b)
     if (!b->disks)
         return;
     block_same_fini(b);
+    block_cache_fini(b);
     path_reads_fini(b);
     job_group_destroy(b->disks->read_jobs);
     hostlock_close(&b->disks->pauses);

@@ -3,6 +3,7 @@
 #ifndef DETOUR_LUN_BLOCK_DISKS_IMPL_H
 #define DETOUR_LUN_BLOCK_DISKS_IMPL_H
 
+#include "lun/block/disks/cache.h"
 #include "lun/block/disks/disks.h"
 #include "lun/block/disks/doubt.h"
 #include "lun/block/disks/path_reads.h"
@@ -12,6 +13,8 @@ struct block_disks {
     struct block_answers *answers;
     struct job_group *read_jobs;
     struct hostlock pauses; /* pause_open */
+
+    struct block_cache cache;
 
     /* the monitor's own */
     struct path_reads path_reads;

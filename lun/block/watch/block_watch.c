@@ -21,6 +21,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "lun/block/base/map_job.h"
+#include "lun/block/disks/cache.h"
 #include "lun/block/disks/disks.h"
 #include "lun/block/watch/queueing.h"
 #include "lun/block/watch/reconnect.h"
@@ -120,6 +121,7 @@ hear(struct block *b, struct block_watch *w)
             news = look = true;
             continue;
         }
+        block_cache_hear(b, &ev);
         if (ev.kind == UEVENT_VOLUME)
             block_same_doubt(b, ev.name);
         if (ev.kind == UEVENT_VOLUME && !ev.keeps_commands)

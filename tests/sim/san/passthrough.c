@@ -10,6 +10,7 @@
 #include "tests/sim/san/adapter.h"
 #include "tests/sim/san/array.h"
 #include "tests/sim/san/device.h"
+#include "tests/sim/san/view.h"
 
 /* Of newer kernels' linux/pr.h. */
 struct keys_in {
@@ -221,11 +222,14 @@ nvme_command(struct node d, const struct nvme_passthru_cmd *n)
 
 /* ---- scsi/sg.h ---- */
 
+constexpr uint8_t MODE_SENSE = 0x1A;
+
 static struct command
 decode(const uint8_t *cdb, const uint8_t *data)
 {
     switch (cdb[0]) {
     case 0x00:
+    case MODE_SENSE:
         return (struct command){.op = OP_TEST};
     case 0x12:
         return (struct command){.op = OP_INQUIRY};
@@ -260,6 +264,7 @@ sg_io(struct node d, struct sg_io_hdr *h)
     struct command c = decode(h->cmdp, h->dxferp);
     struct vpd_83 page = vpd_83_of(d.lun);
     enum outcome o = send(d, &c, 0);
+    const uint8_t mode[24] = {23, [4] = 0x08, 18, view_array_has_cache() << 2};
 
     h->status = o >= SENSE      ? STATUS_CHECK
                 : o == CONFLICT ? STATUS_CONFLICT
@@ -281,6 +286,8 @@ sg_io(struct node d, struct sg_io_hdr *h)
     }
     if (c.reply)
         give(h, c.reply, c.reply_len);
+    else if (o == GOOD && h->cmdp[0] == MODE_SENSE)
+        give(h, mode, sizeof mode);
     else if (o == GOOD && c.op == OP_INQUIRY && h->cmdp[1])
         give(h, &page, sizeof page);
     else if (o == GOOD && c.op == OP_INQUIRY)

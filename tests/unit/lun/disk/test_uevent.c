@@ -132,7 +132,7 @@ test_disks_tell_that_they_may_be_another_volume(void **state)
                      UEVENT_VOLUME);
     assert_string_equal(of_disk("REPORTED_LUNS_DATA_HAS_CHANGED").name,
                         "2:0:10:");
-    assert_int_equal(of_disk("MODE_PARAMETERS_CHANGED").kind, UEVENT_OTHER);
+    assert_int_equal(of_disk("MODE_PARAMETERS_CHANGED").kind, UEVENT_MODE);
     assert_int_equal(of_disk(NULL).kind, UEVENT_OTHER);
 }
 
