@@ -38,4 +38,7 @@ topology_checked(struct topology t, uint32_t block_size)
     return t;
 }
 
+/* The export name with which detour-device connects the nbd driver. */
+#define TOPOLOGY_DEVICE_EXPORT "block-device"
+
 #endif

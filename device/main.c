@@ -261,7 +261,7 @@ hand_over(struct device *d)
 static bool
 try_to_attach(struct device *d, bool *serves, char *why, size_t len)
 {
-    int e = served_open(&d->by, "", false, &d->served);
+    int e = served_open(&d->by, TOPOLOGY_DEVICE_EXPORT, false, &d->served);
 
     *serves = e == 0;
     if (!*serves) {

@@ -117,8 +117,9 @@ static int
 connect_to_server(struct served *s, const char *export)
 {
     const char *suffix = strrchr(s->by.path, '.');
+    bool is_ublk = export[0] && strcmp(export, TOPOLOGY_DEVICE_EXPORT) != 0;
 
-    if (!export[0] && suffix && strcmp(suffix, ".nbd") == 0) {
+    if (!is_ublk && suffix && strcmp(suffix, ".nbd") == 0) {
         char fast[PATH_MAX];
         int e;
 

@@ -374,6 +374,9 @@ follow(struct course *c, struct course_step *s, const struct course_event *ev)
     case COURSE_GIVEN_UP:
         leave(c, s, ev->kind == COURSE_GIVEN_UP);
         break;
+    case COURSE_SUSPENDED:
+        back_off(c, s);
+        break;
     case COURSE_CAME:
         hear(c, s, ev);
         break;

@@ -71,6 +71,7 @@ enum course_event_kind {
     COURSE_STOPPED,  /* it was not sent, since the route is being left */
     COURSE_GIVEN_UP, /* the same, but it was sent, and may take effect */
     COURSE_CAME,     /* error: 0 or -errno */
+    COURSE_SUSPENDED, /* a flush has completed, but flushes_must_wait */
 };
 
 struct course_event {

@@ -3,11 +3,15 @@
 #include "lun/flushes.h"
 
 #include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/scoped.h"
+#include "lun/error.h"
+#include "lun/losses.h"
 
 #define GATHER_MS 1000
 
@@ -25,7 +29,154 @@ flushes_fini(struct flushes *f)
 {
     pthread_cond_destroy(&f->judged);
     pthread_mutex_destroy(&f->lock);
+    free(f->losses);
 }
+
+/* ---- a lost cache -------------------------------------------------------- */
+
+int
+flushes_share(struct flushes *f, const char *rundir)
+{
+    char *path;
+
+    if (asprintf(&path, LOSSES_FILE, rundir, f->lun) < 0)
+        return -ENOMEM;
+    f->losses = path;
+    f->state.losses = losses_count(path);
+    return 0;
+}
+
+static bool
+is_unflushed(const struct flush_writes *w)
+{
+    return w->begun != w->covered;
+}
+
+static void
+suspend_locked(struct flushes *f)
+{
+    if (f->state.suspended || !is_unflushed(&f->writes[true]))
+        return;
+    f->state.suspended = true;
+    log_error("lun %s: the array has lost cached writes, perhaps of any VM on "
+              "the block device: its flushes wait for \"detourctl "
+              "confirm-loss %s\"",
+              f->lun, f->lun);
+}
+
+/* A full pool keeps the data in its cache, and a refusal says nothing about it. */
+static void
+note_loss_locked(struct flushes *f, int error)
+{
+    if (f->cache != VIEW_CACHE_VOLATILE || error == -ENOSPC || error == -EDQUOT ||
+        lun_error_class(error) == LUN_CLASS_REQUEST)
+        return;
+    suspend_locked(f);
+    if (f->losses && losses_add(f->losses))
+        f->state.losses++;
+}
+
+/* Takes over the losses that other processes have recorded. */
+static void
+catch_up(struct flushes *f)
+{
+    void (*notify)(void) = nullptr;
+    uint64_t losses;
+
+    if (!f->losses || f->cache == VIEW_CACHE_NONE)
+        return;
+    pthread_mutex_lock(&f->lock);
+    losses = losses_count(f->losses);
+    if (losses > f->state.losses &&
+        (is_unflushed(&f->writes[false]) || is_unflushed(&f->writes[true]))) {
+        log_error("lun %s: the array has reported lost writes to another "
+                  "process; the next flush fails for every client",
+                  f->lun);
+        f->failures++;
+        f->error = -EIO;
+        f->unheard = true;
+        suspend_locked(f);
+    }
+    if (losses != f->state.losses)
+        notify = f->notify;
+    f->state.losses = losses;
+    pthread_mutex_unlock(&f->lock);
+    if (notify)
+        notify();
+}
+
+struct flush_state
+flushes_state(struct flushes *f)
+{
+    return LOCKED(&f->lock, f->state);
+}
+
+void
+flushes_inherit(struct flushes *f, struct flush_state state)
+{
+    struct flush_writes *w = &f->writes[state.has_device];
+
+    SCOPED_LOCK(&f->lock);
+    state.suspended |= f->state.suspended;
+    f->state = state;
+    w->begun++;
+    w->ended++;
+}
+
+void
+flushes_note_device(struct flushes *f, struct flush_client *c)
+{
+    SCOPED_LOCK(&f->lock);
+    c->is_device = f->state.has_device = true;
+}
+
+/* An earlier loss does not concern this write. */
+_Atomic uint64_t *
+flushes_write(struct flushes *f, const struct flush_client *c)
+{
+    struct flush_writes *w = &f->writes[c->is_device];
+
+    if (!is_unflushed(w))
+        catch_up(f);
+    w->begun++;
+    return &w->ended;
+}
+
+static bool
+fails_locked(const struct flushes *f, const struct flush *x)
+{
+    return x->client->told != f->failures || x->failures != f->failures;
+}
+
+/* x has shown that its client got the last error, which a successor must know. */
+bool
+flushes_must_wait(struct flushes *f, struct flush *x)
+{
+    void (*notify)(void) = nullptr;
+
+    if (!x->client->is_device ||
+        !LOCKED(&f->lock, f->state.suspended && !fails_locked(f, x)))
+        return false;
+    if (x->owed)
+        notify = LOCKED(&f->lock, f->notify);
+    x->owed = false;
+    if (notify)
+        notify();
+    return true;
+}
+
+bool
+flushes_resume(struct flushes *f)
+{
+    void (*notify)(void) = LOCKED(&f->lock, f->notify);
+    bool was_suspended = EXCHANGED(&f->lock, f->state.suspended, false);
+
+    if (was_suspended && notify)
+        notify();
+    return was_suspended;
+}
+
+/* ---- failures, and who has heard of them --------------------------------- */
 
 void
 flushes_join(struct flushes *f, struct flush_client *c)
@@ -96,6 +247,7 @@ flushes_begin(struct flushes *f, struct flush *x, struct flush_client *c)
     *x = (struct flush){.client = c,
                         .failures = f->failures,
                         .written = f->written,
+                        .ended = {f->writes[0].ended, f->writes[1].ended},
                         .owed = c->heard != f->failures};
     c->heard = c->told;
 }
@@ -193,6 +345,7 @@ flushes_judge(struct flushes *f, int error)
     if (error) {
         f->failures++;
         f->error = error;
+        note_loss_locked(f, error);
         notify = f->notify;
     }
     if (--f->doubts == 0)
@@ -202,8 +355,8 @@ flushes_judge(struct flushes *f, int error)
         notify();
 }
 
-void
-flushes_lose(struct flushes *f, int error)
+static void
+lose(struct flushes *f, int error, bool reported)
 {
     void (*notify)(void);
     unsigned withheld;
@@ -213,6 +366,8 @@ flushes_lose(struct flushes *f, int error)
     f->failures++;
     f->error = error;
     f->unheard = true;
+    if (reported)
+        note_loss_locked(f, error);
     notify = f->notify;
     say = limit_allow(&f->lines, clock_ms(), &withheld);
     pthread_mutex_unlock(&f->lock);
@@ -222,6 +377,18 @@ flushes_lose(struct flushes *f, int error)
         log_error("lun %s: the array reports that an acknowledged write was "
                   "lost; the next flush fails for every client",
                   f->lun);
+}
+
+void
+flushes_lose(struct flushes *f, int error)
+{
+    lose(f, error, true);
+}
+
+void
+flushes_presume_lost(struct flushes *f, int error)
+{
+    lose(f, error, false);
 }
 
 void
@@ -252,10 +419,14 @@ flushes_end(struct flushes *f, const struct flush *x, bool covers)
     void (*notify)(void);
     int error = 0;
 
+    catch_up(f);
     if (covers)
         flushes_cover(f, x->written);
     pthread_mutex_lock(&f->lock);
-    if (x->client->told != f->failures || x->failures != f->failures)
+    for (size_t i = 0; covers && i < 2; i++)
+        if (x->ended[i] > f->writes[i].covered)
+            f->writes[i].covered = x->ended[i];
+    if (fails_locked(f, x))
         error = f->error;
     x->client->told = f->failures;
     f->unheard &= error == 0;

@@ -11,6 +11,14 @@
  * or a loss that a backend reports.  A flush without an answer is sent again,
  * however its route or process ends.
  *
+ * If a volatile cache has lost writes, two more rules apply:
+ *
+ * - The host's other processes learn of it (lun/losses.h).  It is a failure for
+ *   each of them that had unflushed writes.
+ * - The VMs on a block device share one client, so only the first would get the
+ *   error.  If the device had unflushed writes, its later flushes are *suspended*:
+ *   they wait until an administrator has confirmed the loss.
+ *
  * This module owns that record and the answer to every flush.  Plugin and proxy
  * only mark a flush's steps, from flushes_begin to flushes_end.
  *
@@ -27,6 +35,7 @@
 #include <sys/queue.h>
 
 #include "common/limit.h"
+#include "common/link/view.h"
 
 #define FLUSHES_END_MS 20000 /* systemd kills a service after 30 s */
 
@@ -36,13 +45,30 @@ struct flush {
     unsigned failures; /* when it began */
     uint64_t written;  /* likewise */
     bool owed;         /* its client was, then */
+    uint64_t ended[2]; /* flushes.writes[].ended, then */
     uint64_t ticket;   /* while a peer has it; else 0 */
     uint64_t follows;  /* the last ticket when it succeeded */
     TAILQ_ENTRY(flush) entry;
 };
 
+/* Counts of clients' writes without FUA. */
+struct flush_writes {
+    _Atomic uint64_t begun, ended;
+    _Atomic uint64_t covered; /* had ended before a flush that is answered */
+};
+
+/* What outlasts a reload or a restart. */
+struct flush_state {
+    uint64_t losses; /* of the host, as far as they are dealt with */
+    bool has_device; /* a block device has been a client */
+    bool suspended;
+};
+
 struct flushes {
     const char *lun; /* its name, for the log; fixed */
+    char *losses;    /* the path for lun/losses.h, or nullptr; fixed */
+    _Atomic enum view_cache cache; /* lun_cache */
+    struct flush_writes writes[2]; /* by flush_client.is_device */
     pthread_mutex_t lock;
     pthread_cond_t judged;
     /* Writes that local iSCSI paths left in a volatile cache, ever, and how many
@@ -58,6 +84,7 @@ struct flushes {
     int error;         /* of the last one */
     bool inherited;    /* the first one is our predecessor's */
     bool unheard;      /* the last one has failed no client's flush yet */
+    struct flush_state state;
     TAILQ_HEAD(, flush) at_peer; /* oldest first */
     uint64_t tickets;            /* ever */
     void (*notify)(void);
@@ -67,6 +94,7 @@ struct flushes {
 /* What one client has heard; all zeroes before the first flushes_join.  It may
  * ask over several connections and threads, and go and come back. */
 struct flush_client {
+    bool is_device; /* a block device; fixed before its first request */
     /* guarded by the lock of its flushes */
     unsigned connections;
     unsigned told;  /* failures, in answers */
@@ -77,6 +105,34 @@ struct flush_client {
 /* flushes_init, flushes_fini - lun stays the caller's, and must outlive f. */
 void flushes_init(struct flushes *f, const char *lun);
 void flushes_fini(struct flushes *f);
+
+/* flushes_share - exchange losses with the other processes that use rundir.  Call
+ * it before any other thread knows f.
+ *
+ * errors:  -ENOMEM */
+int flushes_share(struct flushes *f, const char *rundir);
+
+/* flushes_state, flushes_inherit - pass the state on to a successor.  That one
+ * assumes that there are unflushed writes. */
+struct flush_state flushes_state(struct flushes *f);
+void flushes_inherit(struct flushes *f, struct flush_state state);
+
+/* flushes_note_device - c is a block device. */
+void flushes_note_device(struct flushes *f, struct flush_client *c);
+
+/* flushes_write - c begins a write without FUA.
+ *
+ * returns: the count to raise when it has ended */
+_Atomic uint64_t *flushes_write(struct flushes *f, const struct flush_client *c);
+
+/* flushes_must_wait - the LUN has completed x, but its client must not be told so
+ * yet.  A flush that is going to report a failure does not wait. */
+bool flushes_must_wait(struct flushes *f, struct flush *x);
+
+/* flushes_resume - end the suspension.
+ *
+ * returns: whether there was one */
+bool flushes_resume(struct flushes *f);
 
 /* flushes_join, flushes_leave - a connection of c begins, and ends.
  *
@@ -145,15 +201,19 @@ void flushes_doubt(struct flushes *f);
 void flushes_judge(struct flushes *f, int error);
 
 /* flushes_lose - the LUN has reported lost writes, and not to a client's flush:
- * by a deferred error or a power-on, or to a flush that was abandoned.  Every client's next
+ * by a deferred error, or to a flush that was abandoned.  Every client's next
  * flush fails with error (-errno), on any route.
+ *
+ * flushes_presume_lost - the same without such a report, as after a power-on.  It
+ * suspends nothing, and other processes do not learn of it.
  *
  * threads: any
  */
 void flushes_lose(struct flushes *f, int error);
+void flushes_presume_lost(struct flushes *f, int error);
 
-/* flushes_watch - have notify called when flushes_owed may have changed, without
- * the lock of f.  It must not call into the LUN. */
+/* flushes_watch - have notify called when flushes_owed or flushes_state may have
+ * changed, without the lock of f.  It must not call into the LUN. */
 void flushes_watch(struct flushes *f, void (*notify)(void));
 
 /* flushes_in_doubt - must who has flushed well ask again before it says so? */

@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "common/log.h"
+#include "lun/flushes.h"
 #include "plugin/front/door.h"
 #include "plugin/front/listeners.h"
 #include "plugin/io/failures.h"
@@ -37,6 +39,27 @@ confirm_dead(const json_t *body, json_t **reply)
     if (router_confirm_dead(r, json_string_value(host), by, err, sizeof err) <
         0)
         return reply_error(reply, 409, err);
+    return 200;
+}
+
+static struct flushes *
+own_flushes(void)
+{
+    return lun_flushes(router_own_lun(door_router()));
+}
+
+static unsigned
+confirm_loss(const json_t *body, json_t **reply)
+{
+    char by[64];
+
+    (void)body;
+    (void)reply;
+    control_caller(by, sizeof by);
+    if (flushes_resume(own_flushes()))
+        log_warning("lun %s: %s has confirmed the loss of cached writes: the "
+                    "block device's flushes resume",
+                    own_flushes()->lun, by);
     return 200;
 }
 
@@ -95,6 +118,7 @@ static const struct order {
     {"/redirect", redirect},
     {"/return", fail_back},
     {"/confirm-dead", confirm_dead},
+    {"/confirm-loss", confirm_loss},
     {"/reload", take_changes},
     {NULL, NULL},
 };
@@ -109,6 +133,8 @@ handle(void *unused, const char *method, const char *path, const json_t *body,
             return reply_error(reply, 405, "status requires GET");
         *reply = router_status(door_router());
         json_object_set_new(*reply, "errors", failures_status());
+        json_object_set_new(*reply, "flushes_suspended",
+                            json_boolean(flushes_state(own_flushes()).suspended));
         recorder_report(*reply);
         json_object_set_new(*reply, "lost_sockets", listeners_lost());
         json_object_set_new(*reply, "socket", socket_status());
@@ -124,7 +150,7 @@ handle(void *unused, const char *method, const char *path, const json_t *body,
     }
     return reply_error(reply, 404,
                        "only /status, /redirect, /return, /confirm-dead, "
-                       "/reload");
+                       "/confirm-loss, /reload");
 }
 
 struct control *

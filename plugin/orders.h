@@ -7,7 +7,8 @@
 #include "plugin/parameters.h"
 
 /* orders_listen - control_start, for the router behind door.h.  It answers
- * GET /status and POST /redirect, /return, /confirm-dead and /reload with 200,
+ * GET /status and POST /redirect, /return, /confirm-dead, /confirm-loss and /reload
+ * with 200,
  * or with 400, 404, 405, 409 or 500 and {"error": text}.
  *
  * errors:  NULL and errno

@@ -429,6 +429,7 @@ device_is_served(void)
 static void *
 detour_open(int readonly)
 {
+    const char *name = nbdkit_export_name();
     struct flush_client *c;
 
     (void)readonly;
@@ -436,6 +437,8 @@ detour_open(int readonly)
         return NULL;
     door_enter();
     c = clients_join(peer_pid());
+    if (c && name && strcmp(name, TOPOLOGY_DEVICE_EXPORT) == 0)
+        clients_note_device(c);
     door_leave();
     if (!c)
         nbdkit_error("lun %s: cannot accept a connection: out of memory",

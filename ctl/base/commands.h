@@ -24,6 +24,7 @@ int ctl_order_reload(struct ctl *c);
 int ctl_order_drain(struct ctl *c);
 int ctl_order_undrain(struct ctl *c);
 int ctl_order_confirm_dead(struct ctl *c);
+int ctl_order_confirm_loss(struct ctl *c);
 int ctl_drill(struct ctl *c);
 int ctl_accept_paths(struct ctl *c);
 

@@ -86,6 +86,17 @@ is_cleared(const struct ctl *c, const json_t *status, char **text)
 }
 
 static bool
+has_resumed(const struct ctl *c, const json_t *status, char **text)
+{
+    bool waits = field_true(status, "flushes_suspended");
+
+    (void)c;
+    *text = text_format(waits ? "the array has lost writes again"
+                              : "flushes do not wait");
+    return !waits;
+}
+
+static bool
 is_reloaded(const struct ctl *c, const json_t *status, char **text)
 {
     (void)c;
@@ -233,6 +244,12 @@ ctl_order_confirm_dead(struct ctl *c)
                 "restarted, its writes can still destroy data\n",
                 h->name);
     return run(c, "/confirm-dead", body, is_cleared);
+}
+
+int
+ctl_order_confirm_loss(struct ctl *c)
+{
+    return run(c, "/confirm-loss", NULL, has_resumed);
 }
 
 int

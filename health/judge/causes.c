@@ -168,6 +168,7 @@ title(const json_t *check)
         {"route", "Route change for "},
         {"queue", "Slow I/O on "},
         {"errors", "I/O errors on "},
+        {"lost_cache", "Lost writes on "},
         {"listeners", "Missing socket for "},
         {"paths", "Path fault on "},
         {"probe", "Slow probes on "},

@@ -428,6 +428,28 @@ check_errors(struct bench *b, const char *lun, const json_t *errors)
 }
 
 static void
+check_suspension(struct bench *b, const char *lun, const json_t *plugin)
+{
+    char advice[300];
+
+    if (!field_true(plugin, "flushes_suspended"))
+        return;
+    field_print(advice, sizeof advice,
+                "Kill this LUN's VMs on this host, unless the array's log "
+                "shows that it lost nothing. Then run: detourctl confirm-loss "
+                "%s",
+                lun);
+    bench_add(b, &(struct check){
+                     .lun = lun,
+                     .aspect = "lost_cache",
+                     .level = LEVEL_FAIL,
+                     .reason = "the array has failed a flush of its volatile "
+                               "cache, so the block device's flushes wait",
+                     .advice = advice,
+                 });
+}
+
+static void
 check_listeners(struct bench *b, const char *lun, const json_t *lost)
 {
     char text[600] =
@@ -574,6 +596,7 @@ judge_answer_plugin(struct bench *b, const json_t *answer)
     check_saving(b, lun, json_object_get(answer, "route"));
     check_queue(b, lun, answer);
     check_errors(b, lun, json_object_get(answer, "errors"));
+    check_suspension(b, lun, answer);
     check_listeners(b, lun, json_object_get(answer, "lost_sockets"));
     check_lun_status(b, lun, json_object_get(answer, "lun_status"), false);
     check_peers(b, lun, json_object_get(answer, "peers"));

@@ -218,7 +218,8 @@ outlook_kind(const json_t *plugin)
 
     if (field_is(route, "phase", "queueing") || judge_is_stuck(plugin))
         return kind_of_stall(plugin);
-    if (judge_stall_ms(plugin) >= STALL_WARN_MS)
+    if (judge_stall_ms(plugin) >= STALL_WARN_MS &&
+        !field_true(plugin, "flushes_suspended")) /* that has its own check */
         return is_hung(plugin) ? OUTLOOK_HUNG : kind_of_stall(plugin);
     if (field_is(route, "phase", "redirected"))
         return kind_of_redirect(plugin, route);

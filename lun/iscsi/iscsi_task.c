@@ -147,7 +147,7 @@ lose_cache(struct iscsi_lun *l, struct flushes *f)
 {
     l->losses++;
     flushes_cover(f, f->written); /* the other paths report it too */
-    flushes_lose(f, -EREMOTEIO);
+    flushes_presume_lost(f, -EREMOTEIO);
 }
 
 /* returns: by clock_real_ms, the last answer on any session that has ended; 0 if

@@ -2,7 +2,7 @@
 /* Who is still to hear of a failed flush: a line for each process in a file
  * that is there only while somebody is.  A second file has a line for each
  * connection, because a failure may come before it is back after a
- * restart.  Any thread enters here. */
+ * restart, and a last line with the flush_state.  Any thread enters here. */
 #include "plugin/front/clients.h"
 
 #include <errno.h>
@@ -20,6 +20,10 @@
 #include "common/file/shared.h"
 #include "common/log.h"
 #include "common/scoped.h"
+
+#define LOSSES    "losses "
+#define DEVICE    " device"
+#define SUSPENDED " suspended"
 
 struct client {
     struct flush_client flushes; /* the first: it is what others hold */
@@ -40,6 +44,7 @@ static struct flushes *flushes; /* NULL after clients_fini */
 static const char *path;
 static char connected_path[PATH_MAX];
 static bool handing_over;
+static struct flush_state state; /* while there are no flushes */
 
 static bool
 is_alive(int64_t pid)
@@ -78,14 +83,23 @@ static void
 load_connected_locked(void)
 {
     SCOPED_FILE *in = shared_fopen(connected_path);
-    char line[32];
+    char line[64];
 
+    state = flushes_state(flushes);
+    state.has_device = true; /* if the predecessor does not say */
     while (in && fgets(line, sizeof line, in)) {
         int64_t pid = strtoll(line, NULL, 10);
 
         if (pid > 0 && is_alive(pid))
             expect_locked(pid);
+        if (strncmp(line, LOSSES, strlen(LOSSES)) == 0)
+            state = (struct flush_state){
+                .losses = strtoull(line + strlen(LOSSES), NULL, 10),
+                .has_device = strstr(line, DEVICE),
+                .suspended = strstr(line, SUSPENDED)};
     }
+    if (first || state.suspended)
+        flushes_inherit(flushes, state);
 }
 
 static void
@@ -95,7 +109,9 @@ save_connected_locked(void)
     struct draft d;
     int e;
 
-    if (!first) {
+    if (flushes)
+        state = flushes_state(flushes);
+    if (!first && !state.suspended) {
         unlink(connected_path);
         return;
     }
@@ -103,6 +119,10 @@ save_connected_locked(void)
     for (const struct client *c = first; c && e == 0; c = c->next)
         if (dprintf(d.fd, "%" PRId64 "\n", c->pid) < 0)
             e = -errno;
+    if (e == 0 && dprintf(d.fd, LOSSES "%" PRIu64 "%s%s\n", state.losses,
+                          state.has_device ? DEVICE : "",
+                          state.suspended ? SUSPENDED : "") < 0)
+        e = -errno;
     e = draft_end(&d, e, 0);
     if (e < 0 && !warned)
         log_warning("%s: cannot write: %s", connected_path, strerror(-e));
@@ -119,6 +139,7 @@ note_change(void)
         c->owed = true;
         c->copied = false;
     }
+    save_connected_locked();
     pthread_mutex_unlock(&lock);
     clients_save();
 }
@@ -156,7 +177,7 @@ clients_init(struct flushes *f, const char *file)
         return;
     log_warning("%s: cannot read which clients have missed a failed flush",
                 file);
-    flushes_lose(f, -EIO);
+    flushes_presume_lost(f, -EIO);
 }
 
 /* A copy lasts only as long as its connection.  The original stays owed even
@@ -205,6 +226,7 @@ clients_leave_lun(void)
         c->owed = flushes_owed(flushes, &c->flushes);
         c->copied = is_copy(c);
     }
+    state = flushes_state(flushes);
     flushes = NULL;
 }
 
@@ -214,9 +236,11 @@ clients_join_lun(struct flushes *f)
     SCOPED_LOCK(&lock);
     flushes = f;
     flushes_watch(f, note_change);
+    if (first || state.suspended)
+        flushes_inherit(f, state);
     /* The failure first, or it would be news to those who join before it. */
     for (struct client *c = first; c; c = c->next) {
-        c->flushes = (struct flush_client){0};
+        c->flushes = (struct flush_client){.is_device = c->flushes.is_device};
         if (c->owed)
             flushes_owe(f, &c->flushes);
         c->failures = flushes_count(f);
@@ -269,12 +293,21 @@ clients_join(int64_t pid)
         c->failures = flushes_count(flushes);
         flushes_owe(flushes, &c->flushes);
     }
+    c->flushes.is_device = false;
     c->here = true;
     c->returned = c->expected;
     c->expected = false;
     flushes_join(flushes, &c->flushes);
     save_connected_locked();
     return &c->flushes;
+}
+
+void
+clients_note_device(struct flush_client *c)
+{
+    SCOPED_LOCK(&lock);
+    flushes_note_device(flushes, c);
+    save_connected_locked();
 }
 
 bool

@@ -29,6 +29,10 @@ void clients_join_lun(struct flushes *f);
 struct flush_client *clients_join(int64_t pid);
 void clients_leave(struct flush_client *c);
 
+/* clients_note_device - c is a block device, which many VMs share.  Call it right
+ * after clients_join. */
+void clients_note_device(struct flush_client *c);
+
 /* clients_has_returned - does c replace a connection to our predecessor?
  *
  * Such a VM is not told that the array protects the LUN; its writes just fail.

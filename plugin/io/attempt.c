@@ -68,6 +68,8 @@ attempt_begin(struct attempt *a)
     if (q->op == LUN_FLUSH)
         flushes_begin(flushes_of(a), &a->flush, q->client);
     a->rq.writes = lun_op_writes(q->op);
+    if (a->rq.writes && q->client && !(q->flags & LUN_FUA))
+        a->writes_ended = flushes_write(flushes_of(a), q->client);
     a->rq.offset = q->offset;
     a->rq.count = q->count;
     a->rq.op = q->op;
@@ -230,6 +232,10 @@ attempt_step(struct attempt *a, const struct course_event *ev)
     timed.now_ms = clock_ms();
     if (lun_op_is_bulk(a->course.op))
         pace(a, &timed);
+    if (a->course.op == LUN_FLUSH && a->course.state == COURSE_SEND &&
+        ev->kind == COURSE_CAME && ev->error == 0 &&
+        flushes_must_wait(flushes_of(a), &a->flush))
+        timed.kind = COURSE_SUSPENDED;
     s = course_next(&a->course, &timed);
     a->rq.not_before_ms = a->course.resume_ms;
     if (s.flush_error && s.running < 0 && !a->course.route.local)
@@ -391,6 +397,8 @@ attempt_end(struct attempt *a)
     const struct course *c = &a->course;
 
     orphan_destroy(a->rq.orphan); /* it did not become one */
+    if (a->writes_ended)
+        ++*a->writes_ended;
     hear_of_flushes(a);
     if (a->entered)
         latency_note(router_latency(a->router), a->rq.route.where == GATE_PEER,

@@ -19,6 +19,7 @@ struct attempt {
     /* its own */
     bool entered;  /* the last time that it asked the gate */
     bool withheld; /* by gate_withhold */
+    _Atomic uint64_t *writes_ended; /* of flushes_write; or nullptr */
     struct flush flush;
     uint64_t begun_us;
 };

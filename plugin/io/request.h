@@ -25,7 +25,7 @@ struct request {
     /* has the client gone that asked for it?  Called by the thread that runs
      * the request; NULL: nobody can tell */
     bool (*client_gone)(const struct request *q);
-    struct flush_client *client; /* who asked; LUN_FLUSH only */
+    struct flush_client *client; /* who asked; a flush needs one */
 };
 
 /* request_run - carry it out on whatever route there is, for as long as it

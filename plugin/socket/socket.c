@@ -102,6 +102,13 @@ grant(struct connection *c, struct buffer *out, const struct router_lun *l)
                     description);
 }
 
+static bool
+is_device(const struct negotiate *n)
+{
+    return n->name_len == strlen(TOPOLOGY_DEVICE_EXPORT) &&
+           memcmp(n->name, TOPOLOGY_DEVICE_EXPORT, n->name_len) == 0;
+}
+
 static void
 begin_requests(struct connection *c)
 {
@@ -110,6 +117,8 @@ begin_requests(struct connection *c)
 
     getsockopt(c->fd, SOL_SOCKET, SO_PEERCRED, &peer, &len);
     c->client = clients_join(peer.pid);
+    if (c->client && is_device(&c->negotiate))
+        clients_note_device(c->client);
     if (c->client)
         c->phase = CONNECTION_REQUESTS;
     else

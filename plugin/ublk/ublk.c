@@ -154,6 +154,8 @@ join_clients(void)
 {
     door_enter();
     u.queue.client = clients_join(HOST_PID);
+    if (u.queue.client)
+        clients_note_device(u.queue.client);
     door_leave();
     return u.queue.client ? 0 : -ENOMEM;
 }

@@ -34,7 +34,7 @@ on_lun() {
 # vm STATEMENT... - a's VM does them in Python, where h is its disk.  Prints a line
 # for each: "ok", the error that it is told, or "other data" when it asserts what is
 # not so; none after 15 s without an answer.
-# VM_HOST names another host.
+# VM_HOST names another host, and VM_CLIENT another plugin.
 # With array(LINE, ...) it tells the array several things at the same moment.
 vm() {
     nbd_python '
@@ -58,7 +58,7 @@ for statement in sys.argv[3:]:
         print(errno.errorcode[e.errnum], flush=True)
     except AssertionError:
         print("other data", flush=True)
-' "$(uri "${VM_HOST:-a}")" "$LAB_RUN/array" "$@"
+' "$(uri "${VM_HOST:-a}" "${VM_CLIENT:-vm}")" "$LAB_RUN/array" "$@"
 }
 
 # writes BYTE BLOCK - the statement for 4 KiB full of it, at so many times 4 KiB.

@@ -212,6 +212,7 @@ end_device(void)
 /* ---- the rest of the plugin ---------------------------------------------- */
 
 struct flush_client *__wrap_clients_join(int64_t pid);
+void __wrap_clients_note_device(struct flush_client *c);
 void __wrap_clients_leave(struct flush_client *c);
 uint64_t __wrap_memory_available(void);
 
@@ -221,6 +222,12 @@ uint64_t
 __wrap_memory_available(void)
 {
     return available;
+}
+
+void
+__wrap_clients_note_device(struct flush_client *c)
+{
+    flushes_note_device(&t.flushes, c);
 }
 
 struct flush_client *
