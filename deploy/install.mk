@@ -13,6 +13,7 @@ STAMPED   = $(SBINDIR)/detour-pki $(SBINDIR)/detour-move-vm $(SBINDIR)/detour-fi
               detour-vm-hook fence_detour)
 .PHONY: install uninstall
 install: all
+	[ -n "$(DESTDIR)" ] || deploy/check-upgrade
 	install -D -m 755 $(PLUGIN) $(PLUGINDIR)/nbdkit-detour-plugin.so
 	install -D -m 755 -t $(DESTDIR)$(SBINDIR) \
 	  $(PROXY) $(DEVICE) $(KEEPER) $(HEALTH) $(CTL) deploy/detour-pki

@@ -22,6 +22,9 @@ without() {
 is "each is started again for as long as it takes" \
     "$(without 'Restart=always'; without 'StartLimitIntervalSec=0')" ""
 
+is "no unit gives a LUN to a group that users belong to" \
+    "$(cd "$units" && grep -E '^(Supplementary)?Groups?=' detour-*.service)" "detour-health.service:Group=detour"
+
 is "needrestart leaves alone each unit whose restart VMs or mounts would notice" \
     "$(basename -a "$units"/detour-*.service |
         perl -ne 'BEGIN { do(shift @ARGV) } for $re (keys %{$nrconf{override_rc}}) { print if /$re/ }' \

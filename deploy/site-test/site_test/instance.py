@@ -134,7 +134,6 @@ def unit(process: str) -> str:
 def start_unit(process: str, properties: list[str], *argv: object) -> None:
     properties = properties + [
         f"Environment=DETOUR_USER={service_user()}",
-        "Group=kvm" if attempt("getent", "group", "kvm")[0] == 0 else "Group=root",
         "TimeoutStopSec=30s",
         "LimitMEMLOCK=infinity",
         "LimitNOFILE=65536",

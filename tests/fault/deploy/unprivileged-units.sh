@@ -84,7 +84,10 @@ check "the LUN is reserved" eventually is_reserved
 
 check "a is upgraded" server_install a "$LAB_TOP" "$BUILD"
 fails_over "its old plugin" "$DEVICE"
-check "the new plugins start" server a "systemctl restart detour-plugin@$LAB_LUN detour-vhost@vm
+check "the new plugins start" server a "mkdir -p /etc/systemd/system/detour-vhost@vm.service.d
+    printf '[Service]\\nGroup=kvm\\n' >/etc/systemd/system/detour-vhost@vm.service.d/group.conf
+    systemctl daemon-reload
+    systemctl restart detour-plugin@$LAB_LUN detour-vhost@vm
     systemd-run --quiet --unit vm --uid nobody --gid kvm -p RuntimeDirectory=vm \
         nbdkit -f -U /run/vm/nbd /opt/vm.so vhost=/run/detour/vm.vhost"
 check "a VM connects" eventually server a "systemd-run --quiet --service-type forking \
@@ -95,9 +98,9 @@ is "no holder of a connection has privileges" "$(server_holders a)" \
     "$(printf '%s detour none\n' detour-{keeper@vm,plugin@$LAB_LUN,proxy,vhost@vm})"
 is "nor with ublk" "$(server_holders b | xargs)" "detour-plugin@$LAB_LUN detour none detour-proxy detour none"
 check "whose device has its name" in_host b test -b "$DEVICE"
-is "the sockets have the groups and modes of the last release" \
+is "only the socket that was granted has a group" \
     "$(server a "cd /run/detour; stat -c %G:%a $LAB_LUN.{nbd,fast} vm.vhost{,-nbd} proxy.sock" | xargs)" \
-    "kvm:660 kvm:660 kvm:660 kvm:755 detour:660"
+    "root:660 root:660 kvm:660 kvm:755 detour:660"
 
 # Another LUN, with the group that libvirt gives to a VM's disk.
 server a "cp -aL /dev/mapper/$(server_map a 2) /dev/other; chgrp kvm /dev/other"

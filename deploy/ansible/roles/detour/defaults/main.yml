@@ -27,9 +27,10 @@ detour_cluster: detour
 detour_cluster_number: 1
 
 # Required.  For each LUN, any keys of a [lun] section: see detour.conf(5).
-# Two more are the role's own:
+# Three more are the role's own:
 #   state: absent         removes the LUN, once nothing uses it
 #   block_device: false   provides only the socket, not /dev/detour/NAME
+#   socket_group: GROUP   lets QEMU's group use the socket, from the plugin's next start
 #
 # detour_luns:
 #   vmstore: {device: /dev/mapper/vmstore}
