@@ -34,8 +34,10 @@
 #include "common/log.h"
 #include "common/memory.h"
 #include "common/control/shutdown.h"
+#include "common/control/unix_socket.h"
 #include "device/dirty.h"
 #include "device/driver.h"
+#include "device/probe.h"
 #include "device/protection.h"
 #include "device/served.h"
 #include "device/watch.h"
@@ -46,18 +48,18 @@
 #define LOOK_MS    20000 /* how often the plugin is asked for the LUN's size */
 #define LOOK_RO_MS 2000  /* the same while the LUN is write-protected */
 #define LEAVE_MS   2000  /* for the device to go, unless it is in use */
-#define SYNC_MS    10000 /* for what is not written yet, before --end */
-#define SILENT_MS  10000 /* a host that goes down waits so long for the LUN */
 #define END_MS     5000  /* for the driver to end a device */
 
-/* SILENT_MS while the host's VMs stop or migrate: an array's controller
- * failover must not take their disks. */
+/* How long the LUN may be silent while the host's VMs stop or migrate: an array's
+ * controller failover must not take their disks. */
 #define VMS_SILENT_MS 180000
+
+constexpr uint64_t CONSOLE_MS = 60000; /* between two lines there */
 
 static const char usage[] =
     "Usage: detour-device [--config FILE] [--driver DRIVER] [--socket PATH] "
     "NAME\n"
-    "       detour-device --end NAME\n"
+    "       detour-device --end NAME | --sync NAME\n"
     "       detour-device --version | --help\n"
     "\n"
     "Provides the plugin's export at /run/detour/NAME.nbd as the block device\n"
@@ -68,6 +70,7 @@ static const char usage[] =
     "                   An existing device keeps its driver.\n"
     "  --socket PATH    the plugin's NBD socket\n"
     "  --end            remove the device even if it is in use, then exit\n"
+    "  --sync           wait until the device has no unwritten data, then exit\n"
     "  --version        print the version, then exit\n"
     "  --help           print this help, then exit\n";
 
@@ -477,44 +480,20 @@ try_for(int ms, int (*act)(const struct device *d), const struct device *d)
 }
 
 static int
-open_device(const struct device *d, int flags)
-{
-    char path[32];
-
-    snprintf(path, sizeof path, "/dev/%s%d", d->driver->disk, d->number);
-    return open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | flags);
-}
-
-static int
 open_and_close(const struct device *d)
 {
-    int fd = open_device(d, 0);
+    char path[32];
+    int fd;
 
+    snprintf(path, sizeof path, "/dev/%s%d", d->driver->disk, d->number);
+    fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     return fd < 0 ? -errno : close(fd);
-}
-
-/* From the LUN itself, behind all that waits for it; an error is an answer. */
-static int
-read_a_block(const struct device *d)
-{
-    static _Alignas(4096) char block[4096];
-    int fd = open_device(d, O_DIRECT);
-
-    return fd < 0 || pread(fd, block, sizeof block, 0) < 0 ? -errno : 0;
 }
 
 static int
 end_device(const struct device *d)
 {
     return d->driver->end(d->number, &d->by);
-}
-
-static int
-sync_all(const struct device *d)
-{
-    (void)d;
-    sync();
-    return 0;
 }
 
 static void
@@ -584,7 +563,7 @@ end(struct device *d)
     int e = locate(d);
 
     if (e == 0)
-        return take(d, try_for(SYNC_MS, sync_all, d));
+        return take(d, probe_syncs() ? 0 : -ETIMEDOUT);
     if (e == -ENOENT)
         return 0;
     log_error("%s: cannot look for /dev/%s: %s", d->name, d->mark,
@@ -592,31 +571,105 @@ end(struct device *d)
     return 1;
 }
 
-/* Of the fields in Documentation/block/stat.rst, the fifth. */
-static unsigned long long
-completed_writes(const struct device *d)
-{
-    unsigned long long value = 0;
-    char line[256] = "", *rest = line;
-
-    driver_read(d->driver, d->number, "stat", line, sizeof line);
-    for (int field = 0; field < 5; field++)
-        value = strtoull(rest, &rest, 10);
-    return value;
-}
-
 /* Our read can wait behind a long writeback, so completed writes count too. */
 static bool
 responds(const struct device *d)
 {
-    unsigned long long before = completed_writes(d);
+    unsigned long long before = probe_completed_writes(d->driver, d->number);
 
-    return try_for(SILENT_MS, read_a_block, d) != -ETIMEDOUT ||
-           completed_writes(d) != before;
+    return probe_reads(d->driver, d->number) ||
+           probe_completed_writes(d->driver, d->number) != before;
+}
+
+/* systemd starts no plugin during a shutdown, so without one no route can come. */
+static bool
+plugin_runs(const struct device *d)
+{
+    int fd;
+
+    if (served_is_alive(&d->served))
+        return true;
+    fd = unix_socket_connect(d->by.path);
+    if (fd >= 0)
+        close(fd);
+    return fd != -ECONNREFUSED && fd != -ENOENT;
+}
+
+/* The first sync may be an old one, which has missed newer pages. */
+static bool
+has_unwritten_data(const struct device *d)
+{
+    for (int i = 0; i < 2; i++)
+        if (probe_writes_in_flight(d->driver, d->number) > 0 || !probe_syncs())
+            return true;
+    return false;
+}
+
+/* The unit copies standard output to the console. */
+static void
+wait_for_route(struct device *d)
+{
+    static uint64_t due_ms;
+    char why[450];
+    bool serves;
+
+    if (clock_ms() >= due_ms) {
+        printf("%s: the shutdown waits for a route, because /dev/%s has "
+               "unwritten data. Restore a path or a peer.\n",
+               d->name, d->mark);
+        fflush(stdout);
+        due_ms = clock_ms() + CONSOLE_MS;
+    }
+    if (!served_is_alive(&d->served)) {
+        served_close(&d->served);
+        try_to_attach(d, &serves, why, sizeof why);
+    }
+}
+
+/* By udev's link, because asking the ublk driver needs CAP_SYS_ADMIN. */
+static bool
+follow_link(struct device *d)
+{
+    const struct driver *drivers[] = {&driver_nbd, &driver_ublk};
+    char link[sizeof d->mark + 8];
+    char target[64] = "";
+
+    snprintf(link, sizeof link, "/dev/%s", d->mark);
+    if (readlink(link, target, sizeof target - 1) < 0)
+        return false;
+    for (size_t i = 0; i < 2; i++) {
+        const char *disk = strstr(target, drivers[i]->disk);
+
+        if (disk) {
+            d->driver = drivers[i];
+            d->number = (int)strtol(disk + strlen(d->driver->disk), NULL, 10);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A sync that hangs beside an idle, working device waits for something else. */
+static int
+await_writes(struct device *d)
+{
+    while (follow_link(d)) {
+        unsigned long long before =
+            probe_completed_writes(d->driver, d->number);
+        bool synced = probe_syncs();
+        bool writes = probe_completed_writes(d->driver, d->number) != before;
+
+        if (synced && probe_writes_in_flight(d->driver, d->number) == 0)
+            break;
+        if (responds(d) ? synced || !writes : !plugin_runs(d))
+            break;
+    }
+    return 0;
 }
 
 /* The shutdown waits for the device's users, which may wait for the LUN.  A LUN
- * that stops responding only now gets the time for a failover. */
+ * that stops responding only now gets the time for a failover.  Unwritten data waits
+ * until systemd's limit for the whole shutdown. */
 static void
 go_down(struct device *d)
 {
@@ -625,9 +678,15 @@ go_down(struct device *d)
 
     while (locate(d) != -ENOENT && d->number >= 0 &&
            !asked_to_stop(d, TEND_MS)) {
+        bool answers = responds(d);
         bool patient;
 
-        if (responds(d)) {
+        if (!answers && has_unwritten_data(d) && plugin_runs(d)) {
+            wait_for_route(d);
+            continue;
+        }
+        /* A route may have come during the sync. */
+        if (answers || responds(d)) {
             heard_ms = clock_ms();
             heard = true;
             continue;
@@ -731,6 +790,7 @@ main(int argc, char **argv)
         {"driver", required_argument, NULL, 'd'},
         {"socket", required_argument, NULL, 's'},
         {"end", no_argument, NULL, 'e'},
+        {"sync", no_argument, NULL, 'y'},
         {"version", no_argument, NULL, 'v'},
         {"help", no_argument, NULL, 'h'},
         {NULL, 0, NULL, 0},
@@ -742,7 +802,8 @@ main(int argc, char **argv)
                        .served = {.fd = -1}};
     static char socket[128];
     const char *config = NULL;
-    bool ends = false, has_driver = false;
+    int (*command)(struct device *d) = nullptr;
+    bool has_driver = false;
     int c;
 
     daemon_open_stdio();
@@ -760,7 +821,10 @@ main(int argc, char **argv)
             d.by.path = optarg;
             break;
         case 'e':
-            ends = true;
+            command = end;
+            break;
+        case 'y':
+            command = await_writes;
             break;
         case 'v':
             puts("detour-device " DETOUR_VERSION);
@@ -783,8 +847,8 @@ main(int argc, char **argv)
     snprintf(socket, sizeof socket, "/run/detour/%s.nbd", d.name);
     if (!d.by.path)
         d.by.path = socket;
-    if (!ends)
+    if (!command)
         configure(&d, config, has_driver);
     d.driver = d.wanted == CONFIG_DRIVER_UBLK ? &driver_ublk : &driver_nbd;
-    return ends ? end(&d) : run(&d, config ? config : CONFIG_DEFAULT_FILE);
+    return command ? command(&d) : run(&d, config ? config : CONFIG_DEFAULT_FILE);
 }

@@ -3,12 +3,11 @@
 # tier: long; needs: root namespaces
 # A host is rebooted while nobody reaches the LUN, with a file system on its device.
 #
-# Goal: it goes down within two minutes all the same, and its log says what was lost.  What
-# was synced is there when it has come up again.  With the LUN there nothing is lost.
+# Goal: it waits for the LUN, says so, and loses nothing.  With the LUN there it does not wait.
 #
 # Timeline: a writes to /vms, on /dev/detour/disk; all paths of a and of its peer go
-# silent; a writes on, and is rebooted; the paths are back, and a comes up; it writes
-# once more, and is rebooted at once.
+# silent; a writes on, and is rebooted; the paths are back, and a goes down and comes up;
+# it writes once more, and is rebooted at once.
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../../lib/lab.sh"
@@ -44,11 +43,6 @@ goes_down() {
     at_most "$1" $(($(now_ms) - begin)) "$2"
 }
 
-lost() {
-    on "journalctl --quiet --boot -1 --output cat --unit 'detour-d*'" |
-        grep 'the LUN is not responding'
-}
-
 lab_up
 power_off a
 start_proxy b
@@ -62,16 +56,17 @@ check "a file system" on "mkfs.ext4 -q /dev/detour/$LAB_LUN && mkdir /vms &&
     echo synced >/vms/synced && sync"
 black_hole a
 black_hole b
-on "dd if=/dev/zero of=/vms/lost bs=1M count=8" >/dev/null
-goes_down "a goes down without the LUN" $LIMIT
-
+on "dd if=/dev/zero of=/vms/cached bs=1M count=8" >/dev/null
+on "systemctl reboot --no-block"
+check "the console says why a waits" within $LIMIT logged console-a 'the shutdown waits for a route'
 heal_path a 1
 heal_path a 2
+check "a goes down once the LUN is back" within 300000 machine_dead a
+
 boot
-is "its log says what was lost" "$(lost)" \
-    "disk: the LUN is not responding: writes to /dev/detour/disk that are still in the page cache are lost"
 check "the file system is there" within 60000 on "mountpoint /vms"
 is "with what was synced" "$(on "cat /vms/synced")" synced
+is "and what was cached" "$(on "stat -c %s /vms/cached")" $((8 << 20))
 on "echo late >/vms/late"
 goes_down "a goes down with the LUN" $LIMIT
 check "the file system is clean" e2fsck -fn "$LAB_DIR/lun1"

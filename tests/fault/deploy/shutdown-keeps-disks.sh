@@ -4,8 +4,9 @@
 # A host shuts down under users of the LUN that have no ordering against detour.
 #
 # Goal: all their last writes reach the array, on local paths and while redirected.
-# Without any route, the shutdown ends although the manager would wait for ever.
-# Timeline: three boots of a, each with a shutdown.  DRIVER=nbd tests that driver.
+# Without any route, the shutdown waits for unwritten data.  If there is none, it ends
+# although the manager would wait for ever.
+# Timeline: four boots of a, each with a shutdown.  DRIVER=nbd tests that driver.
 
 LAB_BACKEND=kernel KERNEL_UBLK=1 LAB_LUN_SIZE=32M PATIENCE_MS=${PATIENCE_MS:-180000}
 # shellcheck source=tests/lib/lab.sh
@@ -29,6 +30,7 @@ server_prepare() {
     install -D /dev/stdin "$2/etc/detour/vhost/vm.conf" <<<"lun = $LAB_LUN"
     install /dev/stdin "$2/usr/bin/put" <<'END'
 #!/bin/sh
+[ ! -e /run/only-read ] || exec qemu-io -r -f raw -t none -c 'read 0 4k' "$2"
 exec qemu-io -f raw -t none -c "write -P $(cat /run/byte) $(($1 * 4))k 4k" "$2"
 END
     # As ifupdown does.
@@ -118,7 +120,21 @@ power_on a
 users_start 3
 lab_kill proxy-b KILL
 black_hole a
-check "without a route, the shutdown ends" server_shutdown a 900
+server a "cp /run/byte /mnt; systemctl poweroff --no-block"
+check "without a route, the console says why the shutdown waits" \
+    within 200000 logged kernel-a 'the shutdown waits for a route'
+check_fails "it waits beyond the other limits" '' within 300000 server_is_off a
+heal_paths a
+check "and ends once a route is back" within 400000 server_is_off a
+power_off a
+is "the manager's write is on the array" "$(on_lun 10)" 3
+is "so is the mount's data" "$(debugfs -R 'cat /byte' "$LAB_DIR/lun1?offset=1048576" 2>/dev/null)" 3
+
+power_on a
+users_start 4
+server a "umount /mnt; touch /run/only-read"
+black_hole a
+check "without a route or unwritten data, the shutdown ends" server_shutdown a 900
 check "and logs the loss" logged kernel-a 'the LUN is not responding'
 check "also for the socket's client" logged kernel-a 'stopping the plugin'
 lab_end
