@@ -160,8 +160,8 @@ static const struct command {
               NULL}},
     {"release", ctl_release, 1, HOSTS_MAX, DRY_RUN, false,
      .help = {"LUN [HOST...]",
-              "remove keys and reservation; HOSTs are powered off",
-              "release vmstore h3", NULL}},
+              "remove keys and reservation; HOSTs have stopped",
+              "release vmstore h2 h3", NULL}},
 };
 
 static const struct option options[] = {

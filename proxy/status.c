@@ -18,6 +18,7 @@
 #include "common/control/restarts.h"
 #include "common/control/shutdown.h"
 #include "lun/paths/report.h"
+#include "proxy/routes.h"
 #include "proxy/share/share_drill.h"
 #include "proxy/share/share_fence.h"
 #include "proxy/share/share_size.h"
@@ -226,6 +227,10 @@ ask_share(struct server *s, const struct config_host *asker,
 {
     struct share *found = server_share(s, name->lun);
 
+    /* detourctl release asks about a LUN that the configuration has lost. */
+    if (name->ask == EXPORT_ASK_ROUTES &&
+        (!found || config_lun_has(share_config(found), asker)))
+        return routes_report(s->config->rundir, name->lun);
     if (!found || !config_lun_has(share_config(found), asker))
         return json_pack("{s:s}", "unable", "only a member of the LUN may ask");
     if (name->ask == EXPORT_ASK_DRILL)

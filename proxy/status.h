@@ -52,8 +52,8 @@ unsigned status_handle(void *opaque, const char *method, const char *path,
  */
 void status_writes(struct server *s, const char *lun, char *text);
 
-/* status_query - share_fence_ask or share_size_ask, for a member of the LUN; text
- * as above. */
+/* status_query - the answer to any other ask=, for a member of the LUN; text as
+ * above. */
 void status_query(struct server *s, const struct config_host *asker,
                   const struct export_name *name, char *text);
 

@@ -173,7 +173,7 @@ ask_health(const struct ctl *c, const struct config *config)
         if (field_has(c->calls[i].reply, "vhost") ||
             compare_is_needed(c->calls[i].reply))
             call.address = ctl_health_of(config, config->self)->addresses[0];
-    if (!call.address || ctl_ask(&call, 1) < 0)
+    if (c->without_health || !call.address || ctl_ask(&call, 1) < 0)
         return NULL;
     summary = json_incref(call.reply);
     ctl_call_fini(&call);

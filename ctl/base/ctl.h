@@ -29,6 +29,7 @@ struct ctl {
     bool force;                       /* drain's, reserve's, gone's */
     bool strict;                      /* gone's */
     bool brief;                       /* the short form; never with json */
+    bool without_health; /* ctl_diagnose uses no answer that can be forged */
     bool save;                        /* check's */
     bool overwrite;                   /* prove's */
     unsigned for_s;                   /* redirect's; 0: until return */

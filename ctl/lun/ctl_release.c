@@ -20,6 +20,7 @@
 #include "ctl/show/ctl_cluster.h"
 #include "ctl/lun/ctl_reserve.h"
 #include "ctl/base/ctl_proxies.h"
+#include "ctl/base/ctl_routes.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
 #include "ctl/lun/release.h"
@@ -61,8 +62,7 @@ own_users(struct leave *l)
     return (int)c->n;
 }
 
-/* Anybody may answer on the port of a stopped detour-health, so the proxies are
- * asked too, over TLS.  Returns whether none serves the LUN. */
+/* Returns whether no proxy serves the LUN. */
 static bool
 no_proxy_serves(const struct leave *l)
 {
@@ -95,25 +95,26 @@ is_unused(struct leave *l)
 {
     const struct config *c = l->ctl->config;
     json_auto_t *users = NULL;
-    unsigned left = USERS_S;
+    uint64_t end_ms = clock_ms() + USERS_S * UINT64_C(1000);
     char why[200];
     int own = own_users(l);
 
     ctl_hold_signals();
     if (judge_too_large(c, 0, why, sizeof why))
         own = ctl_fail(l->ctl, "%s", why);
-    if (own != 0)
+    if (own != 0 || !no_proxy_serves(l))
         return false;
     do {
         json_auto_t *cluster = ctl_cluster_ask(c, NULL);
+        json_auto_t *routes = ctl_routes_of_lun(c, l->lun);
 
         json_decref(users);
-        users = release_users(c, l->lun, cluster, l->off);
-    } while (json_array_size(users) > 0 && left-- > 0 && ctl_pause(1));
+        users = release_users(c, l->lun, routes, cluster, l->off);
+    } while (json_array_size(users) > 0 && clock_ms() < end_ms && ctl_pause(1));
     JSON_EACH(user, users)
         printf("%s: %s: %s\n", field_text(user, "host"),
                field_text(user, "reason"), field_text(user, "advice"));
-    return json_array_size(users) == 0 && no_proxy_serves(l);
+    return json_array_size(users) == 0;
 }
 
 /* ---- the LUN ------------------------------------------------------------- */

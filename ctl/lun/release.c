@@ -14,8 +14,8 @@
 #include "lun/keys/key.h"
 
 #define SILENT_ADVICE                                                          \
-    "start detour-health there, or power the host off and add its name to "    \
-    "the command"
+    "make sure that the host is powered off, or that detour has stopped "      \
+    "there, and add its name to the command"
 #define BLIND_ADVICE "give it read access to that directory"
 #define LEFT_ADVICE                                                            \
     "restore its paths, or power the host off and add its name to the command"
@@ -65,21 +65,15 @@ complaint(const json_t *status, const char *aspect, const char *lun)
 }
 
 static void
-judge_host(const struct config *c, json_t *users, const char *host,
-           const char *lun, const json_t *word, bool off)
+judge_health(const struct config *c, json_t *users, const char *host,
+             const char *lun, const json_t *word)
 {
     const json_t *status = json_object_get(word, "answer");
     const char *blind = complaint(status, "sockets", NULL);
     const char *left = complaint(status, "orphans", lun);
 
-    if (!field_true(word, "answers")) {
-        if (!off)
-            add_user(users, host, SILENT_ADVICE,
-                     "its detour-health does not answer%s%s",
-                     field_has(word, "error") ? ": " : "",
-                     field_text(word, "error"));
+    if (!field_true(word, "answers"))
         return;
-    }
     if (blind)
         add_user(users, host, BLIND_ADVICE,
                  "its detour-health cannot list the processes: %s", blind);
@@ -92,19 +86,40 @@ judge_host(const struct config *c, json_t *users, const char *host,
                      field_true(process, "answers") ? "" : ", or was killed");
 }
 
+static void
+judge_routes(json_t *users, const char *host, const json_t *routes)
+{
+    if (json_array_size(json_object_get(routes, "plugins")) > 0)
+        add_user(users, host, USES_ADVICE, "a plugin runs there");
+    else if (field_number(routes, "silent", 1) > 0)
+        add_user(users, host, USES_ADVICE,
+                 "a plugin runs there, or was killed");
+    else if (field_true(routes, "locked"))
+        add_user(users, host, LEFT_ADVICE,
+                 "a process has the LUN open, or has left writes in flight");
+}
+
 json_t *
 release_users(const struct config *c, const struct config_lun *l,
-              const json_t *cluster, const bool *off)
+              const json_t *routes, const json_t *cluster, const bool *off)
 {
     const json_t *hosts = json_object_get(cluster, "hosts");
     json_t *users = json_array();
 
     for (size_t i = 0; i < c->nhosts; i++) {
-        const struct config_host *h = &c->hosts[i];
+        const char *name = c->hosts[i].name;
+        size_t before = json_array_size(users);
 
-        if (h != c->self && config_lun_has(l, h))
-            judge_host(c, users, h->name, l->name,
-                       field_find(hosts, "host", h->name), off[i]);
+        if (&c->hosts[i] == c->self || !config_lun_has(l, &c->hosts[i]))
+            continue;
+        if (field_has(routes, name)) {
+            judge_routes(users, name, json_object_get(routes, name));
+            continue;
+        }
+        judge_health(c, users, name, l->name, field_find(hosts, "host", name));
+        if (!off[i] && json_array_size(users) == before)
+            add_user(users, name, SILENT_ADVICE,
+                     "no proxy there confirms that the LUN is unused");
     }
     return users;
 }

@@ -13,13 +13,15 @@
 
 /* release_users - which of the other members use the LUN, or may?
  *
- * cluster is /cluster of a detour-health, NULL: nobody answers.  off[i]: the
- * configuration's host i is said to be off, which counts if it is silent.
+ * routes is ctl_routes_of_lun.  A host that has not answered there must be named:
+ * off[i] for the configuration's host i.  cluster is /cluster of a detour-health, or
+ * NULL.  It clears nobody, but can show that a named host still uses the LUN.
  *
  * returns: an array of {"host", "reason", "advice"}, empty: nobody
  */
 json_t *release_users(const struct config *c, const struct config_lun *l,
-                      const json_t *cluster, const bool *off);
+                      const json_t *routes, const json_t *cluster,
+                      const bool *off);
 
 /* release_foreign - a key that no host of this cluster can have set; 0: all
  * are ours. */

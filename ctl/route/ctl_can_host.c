@@ -7,27 +7,34 @@
 #include "common/control/shutdown.h"
 #include "ctl/base/commands.h"
 #include "ctl/base/ctl_proxies.h"
-#include "ctl/show/ctl_cluster.h"
+#include "ctl/base/ctl_routes.h"
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
 #include "health/judge/outlook.h"
 
-/* The status of each process of that host that responds. */
+/* The status of each plugin of that host that responds. */
 static json_t *
-ask_processes(struct ctl *c, const struct config_host *host)
+ask_plugins(struct ctl *c, const struct config_host *host)
 {
     json_t *answers = json_array();
-    json_auto_t *status = NULL;
+    json_auto_t *luns = json_array();
+    json_auto_t *routes = NULL;
 
-    if (host == c->config->self)
+    if (host == c->config->self) {
         ctl_gather(c, true, false);
-    else
-        status = ctl_cluster_ask_host(c->config, host, "/status", stderr);
-    for (size_t i = 0; i < c->n; i++)
-        json_array_append(answers, c->calls[i].reply);
-    JSON_EACH(process, json_object_get(status, "processes"))
-        if (field_true(process, "answers"))
-            json_array_append(answers, json_object_get(process, "answer"));
+        for (size_t i = 0; i < c->n; i++)
+            json_array_append(answers, c->calls[i].reply);
+        return answers;
+    }
+    for (size_t i = 0; i < c->config->nluns; i++)
+        if (!c->lun || strcmp(c->lun, c->config->luns[i].name) == 0)
+            text_add(luns, "%s", c->config->luns[i].name);
+    routes = ctl_routes_of_host(c->config, host, luns);
+    JSON_EACH(lun, routes)
+        JSON_EACH(plugin, json_object_get(lun, "plugins")) {
+            json_object_set(plugin, "lun", json_object_get(lun, "lun"));
+            json_array_append(answers, plugin);
+        }
     return answers;
 }
 
@@ -83,7 +90,7 @@ ctl_can_host(struct ctl *c)
         return ctl_fail(c, "%s: no such host in the configuration", name);
     if (c->lun && !config_lun(c->config, c->lun))
         return ctl_fail(c, "%s: no such LUN in the configuration", c->lun);
-    answers = ask_processes(c, host);
+    answers = ask_plugins(c, host);
     if (json_array_size(answers) == 0)
         return ctl_fail(c, "no status of %s", host->name);
     JSON_EACH(plugin, answers) {

@@ -13,8 +13,8 @@
 #include "common/printable.h"
 #include "common/scoped.h"
 #include "ctl/base/commands.h"
+#include "ctl/base/ctl_routes.h"
 #include "ctl/check/check.h"
-#include "ctl/show/ctl_cluster.h"
 #include "ctl/route/drill_peers.h"
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
@@ -174,19 +174,26 @@ setup_is_sound(const struct drill *d)
     return NULL;
 }
 
-/* Without any detour-health, the peers' readiness must do. */
+static bool
+is_healthy(const json_t *routes)
+{
+    JSON_EACH(plugin, json_object_get(routes, "plugins"))
+        if (!field_is(json_object_get(plugin, "route"), "phase", "local") ||
+            !field_is(judge_verdict(plugin), "state", "good"))
+            return false;
+    return field_number(routes, "silent", 0) == 0;
+}
+
+/* drill_peers_take_turn refuses if a host does not respond at all. */
 static char *
 cluster_is_healthy(const struct drill *d)
 {
-    json_auto_t *cluster = ctl_cluster_ask(d->c->config, NULL);
-    json_t *row =
-        field_find(json_object_get(cluster, "luns"), "lun", d->lun->name);
+    json_auto_t *hosts = ctl_routes_of_lun(d->c->config, d->lun);
     const char *host;
-    json_t *cell;
+    json_t *routes;
 
-    json_object_foreach(json_object_get(row, "hosts"), host, cell)
-        if (strcmp(host, d->c->config->self->name) != 0 &&
-            !field_is(cell, "status", "pass"))
+    json_object_foreach(hosts, host, routes)
+        if (!is_healthy(routes))
             return text_format("host %s is not healthy: see detourctl cluster",
                                host);
     return NULL;
@@ -498,6 +505,7 @@ ctl_drill(struct ctl *c)
     if (!c->config)
         return CTL_CANNOT;
     c->rundir = text_format("%s", c->config->rundir);
+    c->without_health = true;
     d.lun = config_lun(c->config, c->lun);
     if (!d.lun)
         return ctl_fail(c, "%s has no LUN %s", c->config_file, c->lun);

@@ -3,7 +3,7 @@
 #include "ctl/route/ctl_stranded.h"
 
 #include "common/daemon.h"
-#include "ctl/show/ctl_cluster.h"
+#include "ctl/base/ctl_routes.h"
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
 #include "health/judge/judge.h"
@@ -27,18 +27,15 @@ sees_ready_peer(const json_t *plugin, const char *except)
     return false;
 }
 
-/* By a host's /status; if no plugin of the LUN answers there, by those here. */
+/* By a host's routes; if no plugin of the LUN answers there, by those here. */
 static bool
-has_other_route(const struct ctl *here, const json_t *status, const char *lun,
+has_other_route(const struct ctl *here, const json_t *routes, const char *lun,
                 const char *self)
 {
     bool found = false;
 
-    JSON_EACH(process, json_object_get(status, "processes")) {
-        const json_t *plugin = json_object_get(process, "answer");
-
-        if (!field_true(process, "answers") || !field_is(plugin, "lun", lun))
-            continue;
+    JSON_EACH(plugin,
+              json_object_get(field_find(routes, "lun", lun), "plugins")) {
         if (field_is(json_object_get(plugin, "route"), "phase", "queueing") ||
             !(outlook_has_paths(plugin) || sees_ready_peer(plugin, self)))
             return false;
@@ -50,19 +47,25 @@ has_other_route(const struct ctl *here, const json_t *status, const char *lun,
     return found;
 }
 
+/* About the LUNs for which the proxy carries that host. */
 static json_t *
-ask_health(const struct ctl *c, const char *name, json_t *silent)
+ask_routes(const struct ctl *c, const json_t *proxy, const char *name,
+           json_t *silent)
 {
     const struct config_host *host =
         c->config ? config_host(c->config, name) : NULL;
-    json_t *status =
-        host && !text_has(silent, name)
-            ? ctl_cluster_ask_host(c->config, host, "/status", NULL)
-            : NULL;
+    json_auto_t *luns = json_array();
+    json_t *routes = NULL;
 
-    if (!status)
+    JSON_EACH(share, json_object_get(proxy, "luns"))
+        if ((!c->lun || field_is(share, "lun", c->lun)) &&
+            field_find(json_object_get(share, "sessions"), "host", name))
+            text_add(luns, "%s", field_text(share, "lun"));
+    if (host && !text_has(silent, name))
+        routes = ctl_routes_of_host(c->config, host, luns);
+    if (!routes)
         text_add(silent, "%s", name);
-    return status;
+    return routes;
 }
 
 json_t *
@@ -75,7 +78,7 @@ ctl_stranded(const struct ctl *c, const json_t *proxy, json_t *silent)
     if (json_array_size(hosts) > 0)
         ctl_gather(&here, true, false);
     TEXT_EACH(host, hosts) {
-        json_auto_t *status = ask_health(c, host, silent);
+        json_auto_t *routes = ask_routes(c, proxy, host, silent);
 
         ctl_stranded_extend_stop(c);
         JSON_EACH(share, json_object_get(proxy, "luns")) {
@@ -86,7 +89,7 @@ ctl_stranded(const struct ctl *c, const json_t *proxy, json_t *silent)
                 if ((!c->lun || strcmp(c->lun, lun) == 0) &&
                     field_is(session, "host", host) &&
                     (!field_has(session, "generation") ||
-                     !has_other_route(&here, status, lun,
+                     !has_other_route(&here, routes, lun,
                                       field_text(proxy, "host"))))
                     names_add(stranded, host);
         }

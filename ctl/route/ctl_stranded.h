@@ -8,10 +8,10 @@
 /* ctl_stranded - the names of those hosts, among the ones that proxy, a status
  * of this host's proxy, shows as carried for c->lun or for any LUN.
  *
- * A host's own detour-health knows best.  Without its answer, a host has another
+ * A host's own proxy knows best.  Without its answer, a host has another
  * route if this host's plugin sees any proxy ready for the LUN.
  *
- * shapes:  silent lists the hosts whose detour-health is not worth asking
+ * shapes:  silent lists the hosts whose proxy is not worth asking
  *          again, and is added to
  * owns:    the caller releases the result
  */

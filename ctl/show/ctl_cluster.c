@@ -19,16 +19,15 @@
 
 /* ---- asking -------------------------------------------------------------- */
 
-json_t *
-ctl_cluster_ask_host(const struct config *c, const struct config_host *host,
-                     const char *path, FILE *errors)
+static json_t *
+ask_host(const struct config *c, const struct config_host *host, FILE *errors)
 {
     const struct config_host *at = ctl_health_of(c, host);
 
     for (size_t i = 0; i < at->naddresses; i++) {
         struct ctl_call call = {.address = at->addresses[i],
                                 .config = c,
-                                .path = path,
+                                .path = "/cluster",
                                 .timeout_ms = CLUSTER_TIMEOUT_MS,
                                 .max_bytes = CTL_LARGE_REPLY_MAX};
 
@@ -57,10 +56,10 @@ ctl_cluster_ask(const struct config *c, FILE *errors)
         fprintf(stderr, "detourctl: %s: %s\n", c->file, why);
         return NULL;
     }
-    answer = ctl_cluster_ask_host(c, c->self, "/cluster", errors);
+    answer = ask_host(c, c->self, errors);
     for (size_t i = 0; !answer && i < c->nhosts; i++)
         if (&c->hosts[i] != c->self)
-            answer = ctl_cluster_ask_host(c, &c->hosts[i], "/cluster", errors);
+            answer = ask_host(c, &c->hosts[i], errors);
     return answer;
 }
 

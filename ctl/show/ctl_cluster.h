@@ -10,17 +10,13 @@
 #include "common/config/config.h"
 
 /* ctl_cluster_ask - /cluster of this host's detour-health, or else of the
- * first member that has one; why others have none is told on errors.
+ * first member that has one; why others have none is told on errors, which may be
+ * NULL.  Anybody can forge the answer, so it must permit nothing.
  *
  * returns: NULL when nobody answers
  * owns:    a new reference
  */
 json_t *ctl_cluster_ask(const struct config *c, FILE *errors);
-
-/* ctl_cluster_ask_host - the same for path at one host; errors may be NULL. */
-json_t *ctl_cluster_ask_host(const struct config *c,
-                             const struct config_host *host, const char *path,
-                             FILE *errors);
 
 /* ctl_cluster_print - the matrix of LUNs and hosts, one message for each cause,
  * and a line for each LUN and host with a fault.  brief omits the lines that a

@@ -42,19 +42,31 @@ check "while this host uses it" release 1 "a: plugin-disk-vm.sock is running her
 stop_plugin a
 stop_proxy a
 stop_proxy c
-check "while another one does" release 1 "^b: proxy runs there: stop" disk
-stop health-b
-check "also if only its proxy says so" release 1 "^b: its proxy serves" disk b
-lab_start health-b b "$BUILD/detour-health" --config "$LAB_DIR/b/detour.conf"
+check "while another one does, even if it is named" release 1 "^b: its proxy serves" disk b c
 # As the kernel does for a killed process whose writes hang in a device; but in a
 # namespace it shows only the locks of those who live.
 lab_start holder b flock --no-fork "$LAB_RUN/b/disk.lock" sleep 1000
 stop_proxy b
+# detour-health reads the locks only now and then.  A real one is older than its process's exit.
+within 30000 in_host a sh -c "curl -s http://$(address a net1):10811/cluster | grep -q 'has exited'" ||
+    lab_failed "the lock is not reported"
 check "while one's kernel holds writes of an ended process" \
-    release 1 "^b: a process has exited, and its writes" disk
+    release 1 "^b: a process has exited, and its writes" disk b c
 lab_kill holder KILL
+check "while only a detour-health, which anybody can imitate, says that it is free" \
+    release 1 "^c: no proxy there confirms" disk b
+stop health-b
 stop health-c
-check "while one is silent" release 1 "^c: its detour-health does not answer" disk
+# b's proxy no longer has the LUN, as after its removal.
+cp "$LAB_DIR/b/detour.conf" "$LAB_DIR/b.conf"
+truncate -s 16M "$LAB_DIR/second"
+sed -i '/^\[lun/,$d' "$LAB_DIR/b/detour.conf"
+printf '[lun second]\ndevice = %s\nfence = drain\n' "$LAB_DIR/second" >>"$LAB_DIR/b/detour.conf"
+start_proxy b
+lab_start old b nbdkit -f -U "$LAB_RUN/b/old.nbd" "$BUILD/nbdkit-detour-plugin.so" "config=$LAB_DIR/b.conf" lun=disk
+eventually test -S "$LAB_RUN/b/plugin-disk-main.sock"
+check "while a proxy reports a plugin" release 1 "^b: a plugin runs there" disk c
+stop old
 check_fails "until then nobody else can write" "write failed" plain_write
 sed -i.pr 's/^fence = pr/fence = drain/' "$LAB_DIR/a/detour.conf"
 launch_plugin a

@@ -4,8 +4,8 @@
 # Maintenance on a host that carries another host's I/O.
 #
 # Goal: status, cluster and the status page name that host.  detourctl drain
-# refuses to take its last route unless forced, with and without detour-health.  No
-# VM moves to a host whose last route is shutting down.
+# refuses to take its last route unless forced, whatever detour-health's port says.
+# No VM moves to a host whose last route is shutting down.
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../../lib/lab.sh"
@@ -43,6 +43,15 @@ check "so does the status page" prints 'carrying the I/O of a<' \
     in_host b curl -s "http://$(address b net1):10811/"
 eventually prints '^disk +redirected' on b cluster
 check_fails "b refuses while a cannot reach c" "the VMs of a would stall" on b drain
+
+# A mock on the port of a's detour-health repeats its answer, but with good paths.
+mkdir "$LAB_DIR/mock"
+in_host b curl -s "http://$(address a net1):10811/status" |
+    jq '(.. | objects | select(.verdict? | objects) | .verdict.state) = "good"' >"$LAB_DIR/mock/status"
+stop health-a
+lab_start mock a python3 -m http.server --directory "$LAB_DIR/mock" 10811
+eventually in_host b curl -sf "http://$(address a net1):10811/status" || lab_failed "no mock"
+check_fails "a false answer over HTTP changes nothing" "the VMs of a would stall" on b drain
 
 # The hook finds this detourctl.
 mkdir /run/bin

@@ -49,6 +49,10 @@ eventually is_calm
 ctl b redirect "$LAB_LUN" a >&2
 check_fails "so is a host that carries a peer" 'refused.*carries the I/O of b' drill
 ctl b return "$LAB_LUN" >&2
+eventually is_calm
+ctl b redirect "$LAB_LUN" c >&2
+check_fails "and a redirected host, without any detour-health" 'refused.*host b is not healthy' drill
+ctl b return "$LAB_LUN" >&2
 ctl c drain >&2
 eventually peer_says a c draining
 check_fails "and a cluster with a drained peer" 'refused.*not ready' drill b

@@ -73,7 +73,7 @@ lab_kill vm-a TERM
 for h in "${LAB_HOSTS[@]}"; do
     machine "$h" systemctl stop "detour-plugin@$LAB_LUN" detour-proxy
 done
-check "the LUN is given back" machine a detourctl release "$LAB_LUN"
+check "the LUN is given back" machine a detourctl release "$LAB_LUN" "${LAB_HOSTS[@]:1}"
 check "a plain initiator writes to it" in_host b qemu-io -f raw -c 'write 0 4k' \
     "iscsi://$(address san san1)/$LAB_IQN/1"
 for h in "${LAB_HOSTS[@]}"; do

@@ -2,6 +2,7 @@
 /* Control sockets without HTTP.  No host runs detour-health. */
 #include "common/control/control.h"
 #include "common/control/ctl_client.h"
+#include "proxy/plugins.h"
 #include "tests/sim/host.h"
 #include "tests/sim/net/tcp.h"
 #include "tests/sim/os/fs.h"
@@ -121,4 +122,20 @@ REPLACE(int, ctl_ask, struct ctl_call *calls, size_t n)
                  ask(c, began + (c->timeout_ms ?: CTL_TIMEOUT_MS) * MS) ?: "");
     }
     return 0;
+}
+
+REPLACE(json_t *, plugins_status, const char *rundir UNUSED,
+        const char *lun UNUSED)
+{
+    uint64_t until = now + SECOND;
+    json_t *all = json_array();
+
+    for (const struct control *c = controls; c; c = c->next) {
+        struct ctl_call call = {.socket_path = c->path};
+
+        if (strstr(c->path, "/plugin-") && listener_at(c->path) == c)
+            json_array_append_new(all,
+                                  ask(&call, until) ? json_null() : call.reply);
+    }
+    return all;
 }

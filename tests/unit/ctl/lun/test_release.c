@@ -27,13 +27,15 @@ static const struct config config = {.hosts = (struct config_host *)hosts,
                                      .luns = luns,
                                      .nluns = 2};
 
+static json_t *routes; /* the proxies' answers */
+
 /* What is said of the only user, or that there is none (NULL). */
 static void
 expect(const char *b_says, bool b_off, const char *reason)
 {
     json_t *cluster = b_says ? json_loads(b_says, 0, NULL) : NULL;
     const bool off[] = {false, b_off, false};
-    json_t *users = release_users(&config, &lun, cluster, off);
+    json_t *users = release_users(&config, &lun, routes, cluster, off);
 
     assert_true(!b_says || cluster);
     assert_non_null(users);
@@ -53,15 +55,51 @@ expect(const char *b_says, bool b_off, const char *reason)
     "{\"hosts\": [{\"host\": \"b\", \"answers\": true, \"answer\": "           \
     "{\"processes\": [" processes "]}}]}"
 
+#define UNCONFIRMED "no proxy there confirms that the LUN is unused"
+
 static void
 test_release_silence_is_no_proof(void **state)
 {
     (void)state;
-    expect(NULL, false, "its detour-health does not answer");
+    expect(NULL, false, UNCONFIRMED);
     expect("{\"hosts\": [{\"host\": \"b\", \"answers\": false, \"error\": "
            "\"refused\", \"answer\": {\"processes\": []}}]}",
-           false, "its detour-health does not answer: refused");
+           false, UNCONFIRMED);
     expect(NULL, true, NULL);
+}
+
+static void
+test_release_an_unauthenticated_answer_is_no_proof(void **state)
+{
+    (void)state;
+    expect(B_HAS(""), false, UNCONFIRMED);
+    expect(B_HAS(""), true, NULL);
+}
+
+static void
+proxy_says(int silent, bool locked, json_t *plugin)
+{
+    json_decref(routes);
+    routes = json_pack("{s{si sb s[o*]}}", "b", "silent", silent, "locked",
+                       locked, "plugins", plugin);
+}
+
+static void
+test_release_believes_only_the_proxy(void **state)
+{
+    (void)state;
+    proxy_says(0, false, NULL);
+    expect(NULL, false, NULL);
+    expect(B_HAS("{\"name\": \"proxy\", \"answers\": false}"), false, NULL);
+    proxy_says(0, true, json_object());
+    expect(B_HAS(""), true, "a plugin runs there");
+    proxy_says(1, false, NULL);
+    expect(B_HAS(""), true, "a plugin runs there, or was killed");
+    proxy_says(0, true, NULL);
+    expect(B_HAS(""), true,
+           "a process has the LUN open, or has left writes in flight");
+    json_decref(routes);
+    routes = NULL;
 }
 
 /* No process is told then, whatever runs. */
@@ -89,14 +127,13 @@ test_release_waits_for_what_a_dead_process_has_left(void **state)
     "\"warn\", \"reason\": \"left\"}]}}]}"
     (void)state;
     expect(B_HAS_LEFT("disk", "detour-health"), false, "left");
-    expect(B_HAS_LEFT("other", "detour-health"), false, NULL);
+    expect(B_HAS_LEFT("other", "detour-health"), true, NULL);
 }
 
 static void
 test_release_processes(void **state)
 {
     (void)state;
-    expect(B_HAS(""), false, NULL);
     expect(B_HAS("{\"name\": \"proxy\", \"answers\": true, \"answer\": "
                  "{\"process\": \"proxy\", \"luns\": [{\"lun\": \"disk\"}]}}"),
            false, "proxy runs there");
@@ -105,9 +142,9 @@ test_release_processes(void **state)
            "proxy runs there, or was killed");
     expect(B_HAS("{\"name\": \"plugin-disk-vm\", \"answers\": false}"), false,
            "plugin-disk-vm runs there, or was killed");
-    expect(B_HAS("{\"name\": \"plugin-disk2-vm\", \"answers\": false}"), false,
+    expect(B_HAS("{\"name\": \"plugin-disk2-vm\", \"answers\": false}"), true,
            NULL);
-    expect(B_HAS("{\"name\": \"plugin-disk-2-vm\", \"answers\": false}"), false,
+    expect(B_HAS("{\"name\": \"plugin-disk-2-vm\", \"answers\": false}"), true,
            NULL);
     /* its last answer outweighs its name */
     expect(B_HAS("{\"name\": \"plugin-disk-2-vm\", \"answers\": false, "
@@ -115,7 +152,7 @@ test_release_processes(void **state)
            false, "plugin-disk-2-vm runs there, or was killed");
     expect(B_HAS("{\"name\": \"proxy\", \"answers\": true, \"answer\": "
                  "{\"process\": \"proxy\", \"luns\": [{\"lun\": \"x\"}]}}"),
-           false, NULL);
+           true, NULL);
 }
 
 static void
@@ -143,7 +180,9 @@ main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_release_silence_is_no_proof),
+        cmocka_unit_test(test_release_an_unauthenticated_answer_is_no_proof),
         cmocka_unit_test(test_release_blindness_is_no_proof),
+        cmocka_unit_test(test_release_believes_only_the_proxy),
         cmocka_unit_test(test_release_waits_for_what_a_dead_process_has_left),
         cmocka_unit_test(test_release_processes),
         cmocka_unit_test(test_release_keys),

@@ -3,13 +3,13 @@
 ---
 - name: Remove detour's keys from the LUNs that it no longer serves
   vars:
-    # The first of the LUN's hosts does it; detour-health must still run on all.
+    # The first of the LUN's hosts does it, and names the others, on which this run has stopped the LUN.
     first: "{{ detour_members | selectattr('host', 'in', ansible_play_hosts) | map(attribute='name') | select('in', item.hosts) | list }}"
   ansible.builtin.command:
-    argv: [detourctl, --config, /dev/stdin, release, "{{ item.name }}"]
+    argv: "{{ ['detourctl', '--config', '/dev/stdin', 'release', item.name] + first[1:] }}"
     stdin: "{{ lookup('ansible.builtin.template', 'detour.conf.j2', template_vars={'detour_with_absent': true}) }}"
   changed_when: true
-  any_errors_fatal: true # a rerun needs detour-health on the other hosts
+  any_errors_fatal: true # detour-health must stay on the other hosts, to report hung writes
   loop: "{{ detour_unwanted }}"
   loop_control:
     label: "{{ item.name }}"
