@@ -70,7 +70,8 @@ static const char usage[] =
     "                   An existing device keeps its driver.\n"
     "  --socket PATH    the plugin's NBD socket\n"
     "  --end            remove the device even if it is in use, then exit\n"
-    "  --sync           wait until the device has no unwritten data, then exit\n"
+    "  --sync           wait until the device has no unwritten data, then "
+    "exit\n"
     "  --version        print the version, then exit\n"
     "  --help           print this help, then exit\n";
 
@@ -850,5 +851,6 @@ main(int argc, char **argv)
     if (!command)
         configure(&d, config, has_driver);
     d.driver = d.wanted == CONFIG_DRIVER_UBLK ? &driver_ublk : &driver_nbd;
-    return command ? command(&d) : run(&d, config ? config : CONFIG_DEFAULT_FILE);
+    return command ? command(&d)
+                   : run(&d, config ? config : CONFIG_DEFAULT_FILE);
 }

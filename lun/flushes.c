@@ -68,8 +68,8 @@ suspend_locked(struct flushes *f)
 static void
 note_loss_locked(struct flushes *f, int error)
 {
-    if (f->cache != VIEW_CACHE_VOLATILE || error == -ENOSPC || error == -EDQUOT ||
-        lun_error_class(error) == LUN_CLASS_REQUEST)
+    if (f->cache != VIEW_CACHE_VOLATILE || error == -ENOSPC ||
+        error == -EDQUOT || lun_error_class(error) == LUN_CLASS_REQUEST)
         return;
     suspend_locked(f);
     if (f->losses && losses_add(f->losses))

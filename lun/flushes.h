@@ -123,7 +123,8 @@ void flushes_note_device(struct flushes *f, struct flush_client *c);
 /* flushes_write - c begins a write without FUA.
  *
  * returns: the count to raise when it has ended */
-_Atomic uint64_t *flushes_write(struct flushes *f, const struct flush_client *c);
+_Atomic uint64_t *flushes_write(struct flushes *f,
+                                const struct flush_client *c);
 
 /* flushes_must_wait - the LUN has completed x, but its client must not be told so
  * yet.  A flush that is going to report a failure does not wait. */

@@ -115,12 +115,9 @@ static const struct order {
     const char *path;
     unsigned (*run)(const json_t *body, json_t **reply);
 } orders[] = {
-    {"/redirect", redirect},
-    {"/return", fail_back},
-    {"/confirm-dead", confirm_dead},
-    {"/confirm-loss", confirm_loss},
-    {"/reload", take_changes},
-    {NULL, NULL},
+    {"/redirect", redirect},         {"/return", fail_back},
+    {"/confirm-dead", confirm_dead}, {"/confirm-loss", confirm_loss},
+    {"/reload", take_changes},       {NULL, NULL},
 };
 
 static unsigned
@@ -133,8 +130,9 @@ handle(void *unused, const char *method, const char *path, const json_t *body,
             return reply_error(reply, 405, "status requires GET");
         *reply = router_status(door_router());
         json_object_set_new(*reply, "errors", failures_status());
-        json_object_set_new(*reply, "flushes_suspended",
-                            json_boolean(flushes_state(own_flushes()).suspended));
+        json_object_set_new(
+            *reply, "flushes_suspended",
+            json_boolean(flushes_state(own_flushes()).suspended));
         recorder_report(*reply);
         json_object_set_new(*reply, "lost_sockets", listeners_lost());
         json_object_set_new(*reply, "socket", socket_status());
