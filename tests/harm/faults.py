@@ -879,7 +879,7 @@ async def fill_cache(w: World, v: Host, dice: Random, redirected: float) -> Host
     """Parks all VMs.  Only the victim's have unflushed writes, because the array reports a
     loss to one host.  With that chance the victim is redirected before the last ones."""
     await w.park(w.vms + [w.control])
-    await asyncio.gather(*(vm.flush() for vm in w.on(v)))
+    await asyncio.gather(*(vm.flush() for vm in w.vms))
     w.array.say("set cached 1 on")  # flushes
     kind, moves = dice.choice(["write", "zero"]), dice.random() < redirected
     if moves or dice.random() < 0.5:  # a proxy leaves nothing in the cache
@@ -918,12 +918,23 @@ async def flush_fails(w: World, v: Host, dice: Random) -> None:
         if not await w.control.flush():
             w.allow(Allowance.SHARED_FLUSH, [v], flush_errors=1).start = lost_at
 
+    async def confirm_loss() -> None:
+        """As an administrator does, once the block device's flushes wait."""
+        while not over.is_set():
+            if (await v.status() or {}).get("flushes_suspended"):
+                await w.order(v, "confirm-loss", LUN)
+            await asyncio.sleep(0.2)
+
+    over = asyncio.Event()
+    w.meanwhile(confirm_loss())
     await asyncio.gather(flush_control(), operate(w, v, peer, dice))
     w.allow(Allowance.SLOW_ARRAY, [v], 2 * delay / 1000)
     await asyncio.sleep(dice.choice([0, delay / 1000 + 0.5]))
     await dice.choice(w.on(v)).flush()
     w.array.say("forget report")
     await asyncio.gather(*(vm.flush() for vm in w.on(v)))
+    over.set()
+    await v.ctl("confirm-loss", LUN)
     w.resume(w.vms + [w.control])
 
 
