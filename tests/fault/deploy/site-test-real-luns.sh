@@ -37,7 +37,10 @@ vm_error() {
     expect_clean "after that error"
 }
 
+# Only an abandoned write needs a fence, and the guest may be reading.  So one more VM only writes.
 missed_failover() {
+    typed a "systemd-run --unit writer sh -c \\
+        'while sleep 0.5; do dd if=/dev/zero of=/dev/detour/disk bs=4k seek=15000 count=1 oflag=direct status=none; done'"
     array rule name=abort op=pr-out sa=5 lun=2 sense=5/24/00 >/dev/null
     array rule name=preempt op=pr-out sa=4 lun=2 sense=5/24/00 >/dev/null
     site_start --yes --steps all-paths --outage 6 --cut "$CUT" --restore "$RESTORE" "$SPARE"
@@ -45,6 +48,7 @@ missed_failover() {
     check "its row has no route" logged site '^a +disk +[0-9.]+ s +NONE'
     array forget abort >/dev/null
     array forget preempt >/dev/null
+    typed a "systemctl stop writer"
     expect_clean "after that failure"
 }
 
