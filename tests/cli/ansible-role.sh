@@ -54,6 +54,39 @@ PATH=$dir/bin:$PATH HOME=$dir LC_ALL=C.UTF-8 ANSIBLE_REMOTE_TMP=$dir \
     check_fails "the array is asked before a LUN is stopped" 'vmstore: reserved' \
     ansible-playbook --check --connection local "$dir/stop.yml"
 
+# ---- a new array, and a retired LUN ---------------------------------------------
+
+# guards LUNS - on a host that has the LUN old.  The files that they read are in a namespace.
+guards() {
+    cat >"$dir/guards.yml" <<END
+- hosts: detour
+  gather_facts: false
+  vars: {detour_luns: $1, detour_deployed: {stdout: "[lun old]"}}
+  tasks: [import_role: {name: detour, tasks_from: validate_luns}]
+END
+    echo 'detour: {hosts: {h1: {detour_number: 1, detour_addresses: 127.0.0.1}}}' >"$dir/inventory.yml"
+    PATH=$dir/bin:$PATH HOME=$dir LC_ALL=C.UTF-8 ANSIBLE_REMOTE_TMP=$dir ANSIBLE_ROLES_PATH=deploy/ansible/roles \
+        unshare --mount --map-root-user sh -ec "mkdir -p $dir/dev/detour; touch $dir/dev/detour/old
+        for name in null urandom; do touch $dir/dev/\$name; mount --bind /dev/\$name $dir/dev/\$name; done
+        mkdir -p $dir/dev/shm; mount --rbind $dir/dev /dev
+        mount -t tmpfs lib /var/lib; mkdir /var/lib/detour; touch /var/lib/detour/arrays
+        ansible-playbook --connection local -i $dir/inventory.yml $dir/guards.yml"
+}
+
+if unshare --mount --map-root-user true 2>/dev/null; then
+    printf '%s\n' '#!/bin/sh' "echo '{\"luns\": [{\"lun\": \"old\", \"array\": \"changed\"},
+        {\"lun\": \"new\", \"array\": \"untested\"}, {\"lun\": \"more\", \"array\": \"fit\"}]}'" >"$dir/bin/detourctl"
+    printf '%s\n' '#!/bin/sh' "cat $dir/group" >"$dir/bin/pvs"
+    chmod +x "$dir/bin/pvs"
+    check_fails "a LUN of an array that was not validated is refused" 'array of new has not passed' \
+        guards '{old: {device: /dev/a}, new: {device: /dev/b}}'
+    echo '  vg' >"$dir/group"
+    retiring='{old: {device: /dev/a, state: retired}, more: {device: /dev/c}}'
+    check_fails "a LUN in a volume group is not retired" 'old is in volume group vg' guards "$retiring"
+    : >"$dir/group"
+    check "an empty one is, beside a new LUN of a known array" guards "$retiring"
+fi
+
 # ---- the reconnect delay -------------------------------------------------------
 
 can_reconnect() {

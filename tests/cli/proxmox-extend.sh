@@ -48,6 +48,18 @@ check "a third run succeeds" at n1 "${COMMAND[@]}" --yes
 is "and changes nothing" "$(cluster_state)" "$before"
 
 cluster_restore start
+echo untested >"$CLUSTER/new-array"
+cluster_save new-array
+echo unfit >"$CLUSTER/verdict"
+refuses "a new array that cannot fence" 'is unfit'
+cluster_restore new-array
+touch "$CLUSTER/extended"
+refuses "a new array without an empty LUN" 'add --spare'
+cluster_restore new-array
+check "a new array is validated on the new LUN" grep 'Validate the array, which overwrites .*3600b$' <(at n1 "${COMMAND[@]}" --yes | sort -u)
+check "and the other node gets the result" grep 'new fit' "$CLUSTER/n2/var/lib/detour/arrays"
+
+cluster_restore start
 touch "$CLUSTER/extended"
 check "a LUN that vgextend has added without detour moves" at n1 "${COMMAND[@]}" --yes
 is "and is not overwritten" "$(<"$CLUSTER/extended")" ""

@@ -13,7 +13,7 @@ use List::Util qw(any uniq);
 
 use Detour::Nodes qw(read_file run);
 
-our @EXPORT_OK = qw(attribute disk guests_naming lun_link volumes_on wwid_of);
+our @EXPORT_OK = qw(attribute disk guests_naming lun_link open_counts open_volumes volumes_on wwid_of);
 
 # What is_blank reads.  It covers what detourctl prove reads at the start of a spare LUN.
 my $MIB = 1 << 20;
@@ -63,11 +63,16 @@ sub immovable {
     } @_;
 }
 
+# open_counts - of the device-mapper devices, by name.
+sub open_counts {
+    return { run('dmsetup failed', qw(dmsetup info --columns --noheadings --options), 'name,open') =~ /^(.+):(\d+)$/mg };
+}
+
 # open_volumes PATH - the volumes on it that a guest, a file system or another volume uses.
 sub open_volumes {
-    my %count = run('dmsetup failed', qw(dmsetup info --columns --noheadings --options), 'name,open') =~ /^(.+):(\d+)$/mg;
+    my $counts = open_counts();
 
-    return grep { $count{$_} } volumes_on(@_);
+    return grep { $counts->{$_} } volumes_on(@_);
 }
 
 # openers PATH - the processes other than detour's that have it or a partition open.

@@ -90,7 +90,7 @@ sub make_plan {
     my $surveys = Detour::Plan::survey_nodes();
     my @others = grep { $_ ne $node && $surveys->{$_}{config} } sort keys %$surveys;
 
-    die "a removal was interrupted: complete detour-proxmox remove first\n" if grep { $_->{removal} } values %$surveys;
+    die "a removal was interrupted: repeat that remove or retire first\n" if grep { $_->{removal} } values %$surveys;
     die "run this on another node, which has detour\n" if !grep { $_ eq $here } @others;
     my ($knowing) = sort { keys %$b <=> keys %$a } grep { $_->{"host $node"} } map { $surveys->{$_}{config} } @others;
     my $has_begun = grep { $surveys->{$_}{leaving}{$node} } @others;

@@ -283,6 +283,17 @@ sub rehearse {
         . "--accept. For a finding of a later step, run detourctl accept on its node\n" for @accepted;
 }
 
+# check_spare DEVICE - its link.  No node uses it.
+sub check_spare {
+    my ($spare) = @_;
+
+    die "the spare LUN '$spare' does not exist on this node\n" if !-e $spare;
+    my $link = lun_link($spare) // die "the spare $spare is neither a multipath device nor an NVMe namespace\n";
+
+    call($_, 'check_spare', $link) for all_nodes();
+    return $link;
+}
+
 # Adds "spares" and their "wwids".
 # A validated array needs none, so its spare may be gone by the next run.
 sub plan_proof {
@@ -292,14 +303,11 @@ sub plan_proof {
     die "the array of LUN $unproven has not passed its validation: add --spare DEVICE, an empty LUN of "
         . "that array\n" if !@spares;
     for my $spare (grep { !m{^iscsi://} } @spares) {
-        die "the spare LUN '$spare' does not exist on this node\n" if !-e $spare;
-        my $link = lun_link($spare)
-            // die "the spare $spare is neither a multipath device nor an NVMe namespace\n";
+        my $link = -e $spare && lun_link($spare) || '';
 
         die "the spare $spare holds storage $plan->{storage}: use an empty LUN\n"
             if grep { $_ eq $link } values $plan->{links}->%*;
-        call($_, 'check_spare', $link) for all_nodes();
-        $plan->{wwids}{$spare} = wwid_of($link);
+        $plan->{wwids}{$spare} = wwid_of(check_spare($spare));
     }
     $plan->{spares} = [uniq @spares];
 }
@@ -317,7 +325,7 @@ sub make {
     local $Detour::Nodes::LIMIT_S = $LOOK_S;
     print "Checking the nodes @{[ join ', ', all_nodes() ]}.\n";
     $plan->{surveys} = survey_nodes($storage);
-    die "a removal was interrupted: complete detour-proxmox remove first\n"
+    die "a removal was interrupted: repeat that remove or retire first\n"
         if grep { $_->{removal} } values $plan->{surveys}->%*;
     die "$_ has only partly left: repeat detour-proxmox leave $_ first\n"
         for map { keys(($_->{leaving} // {})->%*) } values $plan->{surveys}->%*;

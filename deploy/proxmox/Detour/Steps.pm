@@ -14,7 +14,9 @@ use Detour::Config qw($CONFIG as_file config_of hosts_of names_in);
 use Detour::Device qw(attribute disk volumes_on);
 use Detour::Network;
 use Detour::Nodes qw(attempt detourctl read_file run wait_until write_on);
+use Detour::Plan;
 use Detour::Survey;
+use Detour::Volumes;
 
 my $STATE = $Detour::Survey::STATE;
 my $INITRAMFS_DUE = "$STATE/initramfs.due";
@@ -84,6 +86,7 @@ sub start {
     my $old = Detour::Config::owner() ? config_of(here()) : {};
 
     forget_luns(Detour::Config::parse($text), grep { !$old->{"lun $_"} } @$luns);
+    remove_files(map { Detour::Survey::retired_mark($_) } @$luns);
     write_on(here(), $CONFIG, $text) if $text ne (read_file($CONFIG) // '');
     mark_unmoved(grep { !-e "/dev/detour/$_" } @$luns);
     run('detourctl accept failed', qw(detourctl accept), @$accepted) if @$accepted;
@@ -298,6 +301,14 @@ sub end_removal {
 # The CA's certificate goes last, because it tells whose files these are.
 sub remove_certificates { remove_files(map { "/etc/detour/$_.pem" } qw(cert key ca-crl ca-cert)) }
 
+# ---- retire --------------------------------------------------------------------
+
+# mark_retired LINKS - by LUN.
+sub mark_retired { write_on(here(), Detour::Survey::retired_mark($_), $_[0]{$_}) for keys $_[0]->%* }
+
+# remove_device LUN LINK
+sub remove_device { run("the device of LUN $_[0] was not removed", '/usr/libexec/detour/remove-device', @_) }
+
 # ---- leave ---------------------------------------------------------------------
 
 # withdraw - takes this node off detour.  Its volumes are deactivated first: on the LUN's own
@@ -306,9 +317,7 @@ sub withdraw {
     my $config = config_of(here());
     my @luns = Detour::Survey::own_luns();
 
-    for my $lun (@luns) {
-        run("volume $_ is in use", qw(dmsetup remove --retry), $_) for volumes_on("/dev/detour/$lun");
-    }
+    Detour::Volumes::vacate(@luns);
     move_back(@luns);
     run('detourctl drain failed', qw(detourctl drain --wait), $WAIT_S) if is_active('detour-proxy');
     stop_services();
@@ -362,7 +371,9 @@ my %STEPS = (
         check_local check_removable check_dismissable check_vacant)),
     (map { $_ => __PACKAGE__->can($_) } qw(start await_peers move is_reserved reserve drill admit
         stop_reserving unreserve move_back retire release end_removal remove_certificates
-        withdraw await_gone dismiss prune end_leave)),
+        withdraw await_gone dismiss prune end_leave mark_retired remove_device)),
+    (map { $_ => Detour::Volumes->can($_) } qw(usage deactivate stop_allocating move_volume reduce vacate)),
+    inspect_with => sub { Detour::Survey::inspect(Detour::Plan::draft(read_file($CONFIG), @_)) },
     networks => \&Detour::Network::candidates,
     check => sub { systemctl(qw(start detour-check)); detourctl('check') },
 );

@@ -188,6 +188,21 @@ sub protected_on {
     } lvm_storages($storages);
 }
 
+# forget_bases WWID... - a former base on one of these LUNs would break its storage after disable.
+sub forget_bases {
+    my @wwids = @_;
+
+    edit_config(sub {
+        my ($now) = @_;
+
+        return map { $now->{$_}{base} =~ s/:.*/:none/; "storage $_: its former base volume is dropped" } grep {
+            my $former = former_base($now, $_) // '';
+
+            grep { $former =~ /-\Q$_\E(-part\d+)?\z/ } @wwids;
+        } lvm_storages($now);
+    });
+}
+
 # ---- disable -------------------------------------------------------------------
 
 sub is_base {

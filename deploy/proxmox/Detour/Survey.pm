@@ -117,6 +117,9 @@ sub leaving_mark { return "$STATE/$_[0].leaving" }
 # unmoved_mark LUN - a file that exists while detour.conf has the LUN, but LVM uses it directly.
 sub unmoved_mark { return "$STATE/$_[0].unmoved" }
 
+# retired_mark LUN - a file with its link, from the moment that retire has found it empty.
+sub retired_mark { return "$STATE/$_[0].retired" }
+
 # check_moved [LUN...] - no node is halfway with any other LUN.  detourctl init would turn its
 # queueing off, so its guests would get errors without paths.  Nor is a node halfway out.
 sub check_moved {
@@ -126,7 +129,7 @@ sub check_moved {
         my $marks = run_on($node, 'ssh failed', qw(sh -c), join ' ', 'echo', unmoved_mark('*'), leaving_mark('*'));
 
         die "$1 has only partly left: repeat detour-proxmox leave $1 first\n" if $marks =~ m{/([\w.-]+)\.leaving};
-        die "node $node: LUN $_ is only partly set up: repeat the interrupted setup, remove or leave "
+        die "node $node: LUN $_ is only partly set up: repeat the interrupted setup, remove, retire or leave "
             . "first\n" for grep { !$is_exempt{$_} } $marks =~ m{/([\w.-]+)\.unmoved}g;
     }
 }

@@ -32,6 +32,10 @@ package PVE::SafeSyslog {
     sub initlog { $tag = $_[0] }
 }
 
+package PVE::QemuConfig {
+    sub lock_config { local $ENV{LOCKED_GUEST} = $_[1]; return $_[2]->() }
+}
+
 package PVE::SSHInfo {
     sub get_ssh_info { return $_[0] }
     sub ssh_info_to_command { return ['on-node', $_[0]] }

@@ -21,9 +21,10 @@ mkdir -p /var/lib/detour{,-proxmox} /run/detour /etc/corosync
 echo 'ring0_addr: 10.0.0.1' >/etc/corosync/corosync.conf
 install -t /usr/sbin "$TOP/deploy/detour-pki"
 for program in on-node detourctl detour-{proxy,health} nbdkit ip systemctl multipathd \
-    pvs lvs dmsetup vgchange vgextend update-initramfs; do
+    blkid pvs lvs dmsetup {lv,pv,vg}change pvmove pvremove vgextend vgreduce update-initramfs; do
     ln -sf "$TOP/tests/lib/proxmox/machine" "/usr/sbin/$program"
 done
+ln -sf "$TOP/tests/lib/proxmox/machine" /usr/libexec/detour/remove-device
 
 # node_new NAME - with the group vg on vmstore, cold on mpathc, and the empty LUN scratch.
 node_new() {

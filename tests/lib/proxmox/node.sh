@@ -47,7 +47,7 @@ pve_install() {
     install -D -m 644 -t "$PVE_MODULES/Storage/Custom" "$PVE_TOP/deploy/proxmox/DetourPlugin.pm"
     install -D -m 644 -t /usr/share/perl5/Detour "$PVE_TOP"/deploy/proxmox/Detour/*.pm
     install -t /usr/sbin "$PVE_TOP"/{deploy/proxmox/detour-proxmox,tests/lib/proxmox/pve-call}
-    install -D -t /usr/libexec/detour "$PVE_TOP/deploy/proxmox/node-is-off"
+    install -D -t /usr/libexec/detour "$PVE_TOP"/deploy/{proxmox/node-is-off,ansible/roles/detour/files/remove-device}
     PATH=/usr/sbin:$PATH
 
     for program in lvchange lvcreate lvremove lvrename vgscan /usr/bin/udevadm; do
@@ -73,7 +73,7 @@ pve_stand_ins() {
 pve_modules() {
     local module
     install -D -m 644 -t "$1" "$PVE_TOP/tests/lib/proxmox/StandIn.pm"
-    for module in Cluster INotify RPCEnvironment SSHInfo Storage Tools; do
+    for module in Cluster INotify QemuConfig RPCEnvironment SSHInfo Storage Tools; do
         echo 'require PVE::StandIn;' >"$1/$module.pm"
     done
 }

@@ -27,8 +27,10 @@ detour_cluster: detour
 detour_cluster_number: 1
 
 # Required.  For each LUN, any keys of a [lun] section: see detour.conf(5).
-# Three more are the role's own:
+# These are the role's own:
 #   state: absent         removes the LUN, once nothing uses it
+#   state: retired        also removes its reservation and multipath device, so that
+#                         the array can unmap it; it must be in no volume group
 #   block_device: false   provides only the socket, not /dev/detour/NAME
 #   socket_group: GROUP   lets QEMU's group use the socket, from the plugin's next start
 #

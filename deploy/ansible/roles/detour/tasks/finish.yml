@@ -18,6 +18,14 @@
     - item.settings.fence == 'pr' and first[:1] == [detour_self]
     - ('[lun ' ~ item.name ~ ']') in detour_loaded.splitlines()
 
+- name: Remove the devices of the retired LUNs
+  ansible.builtin.script: remove-device {{ item.name | quote }} {{ item.settings.device | quote }}
+  register: detour_device_removed
+  changed_when: detour_device_removed.stdout | trim | length > 0
+  loop: "{{ detour_retired }}"
+  loop_control:
+    label: "{{ item.name }}"
+
 - name: Remove the keys of the hosts that have left
   vars:
     first: >-

@@ -15,7 +15,8 @@
 
 - name: Make sure that {{ detour_lun.name }} can be written without detour
   vars:
-    everywhere: "{{ detour_uninstall | bool or detour_lun.state == 'absent' }}"
+    # A retired LUN gets no writer without detour, and release removes its reservation.
+    everywhere: "{{ not detour_lun.retired | default(false) and (detour_uninstall | bool or detour_lun.state == 'absent') }}"
     volumes: "{{ (detour_undo.stdout | from_json).next | map('first') | select('eq', 'vgchange') | list }}"
     plugins: >-
       {{ ((detour_status.stdout or '{}') | from_json).processes | default([])

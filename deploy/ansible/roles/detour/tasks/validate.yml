@@ -66,7 +66,7 @@
     - good: >-
         {{ (detour_members + detour_all_luns) | map(attribute='state')
            | reject('in', ['present', 'absent']) | list | length == 0 }}
-      otherwise: detour_state and the state of a LUN must be present or absent.
+      otherwise: detour_state and the state of a LUN must be present or absent. A LUN can also be retired.
     - good: >-
         {{ detour_luns.values() | map(attribute='block_device', default=true) | map('lower')
            | reject('in', ['true', 'false', 'yes', 'no']) | list | length == 0 }}
@@ -163,13 +163,13 @@
 - name: Check that no LUN changes its device, its write access or its fence
   vars:
     pattern: '(?ms)^.lun {{ item.0.name | regex_escape }}]$(?:(?!^\[).)*?^{{ item.1 }} = (.*?)(?: +#[^\n]*)?$'
-    now: "{{ detour_deployed.stdout | regex_findall(pattern) }}"
+    before: "{{ detour_deployed.stdout | regex_findall(pattern) }}"
     next: "{{ detour_parsed.stdout | regex_findall(pattern) }}"
   ansible.builtin.assert:
     quiet: true
-    that: now | length == 0 or now == next or (item.1 == 'fence' and now != ['pr'])
+    that: before | length == 0 or before == next or (item.1 == 'fence' and before != ['pr'])
     fail_msg: >-
-      LUN {{ item.0.name }} has {{ item.1 }} = {{ now | join }} on this host, but the inventory says
+      LUN {{ item.0.name }} has {{ item.1 }} = {{ before | join }} on this host, but the inventory says
       {{ next | join }}. Running services cannot take that change. Remove the LUN
       first, with its old keys and state: absent, and then add it with the new ones.
   loop: "{{ detour_all_luns | product(['device', 'readonly', 'fence']) | list }}"
@@ -215,6 +215,8 @@
   run_once: true
   register: detour_arrays
   when: detour_arrays_from is truthy
+
+- ansible.builtin.import_tasks: validate_luns.yml
 
 # Otherwise the hosts before this one would stop, and leave its VMs without peers.
 - name: Check that no VM uses the socket of a LUN that is to stop

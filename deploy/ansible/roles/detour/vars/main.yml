@@ -25,7 +25,8 @@ detour_all_luns: >-
   {%-   set hosts = keys.hosts | default(detour_members | map(attribute='name') | list) -%}
   {%-   set _ = luns.append({
             'name': name | string,
-            'state': keys.state | default('present'),
+            'state': {'retired': 'absent'}.get(keys.state | default(''), keys.state | default('present')),
+            'retired': keys.state | default('') == 'retired',
             'block_device': keys.block_device | default(true) | bool,
             'hosts': hosts.replace(',', ' ').split() if hosts is string else hosts,
             'settings': {'fence': 'pr', 'reserve': detour_reserve, 'driver': 'auto'}
@@ -66,6 +67,13 @@ detour_wanted: >-
 detour_unwanted: >-
   {{ detour_all_luns
      | rejectattr('name', 'in', detour_wanted | map(attribute='name') | list) | list }}
+
+# The kernel devices with fence = pr that this run adds to a host that has detour.
+detour_new_luns: >-
+  {{ detour_wanted | selectattr('settings.fence', 'eq', 'pr') | selectattr('settings.device', 'match', '/')
+     | map(attribute='name') | reject('in', detour_deployed.stdout | regex_findall('(?m)^.lun (.+)]$')) | list
+     if detour_deployed.stdout else [] }}
+detour_retired: "{{ detour_all_luns | selectattr('retired') | selectattr('hosts', 'contains', detour_self) | list }}"
 
 detour_units: >-
   {{ ['detour-proxy', 'detour-health']
