@@ -219,13 +219,12 @@ sub step {
 
 # The command of detour-evacuate.service.
 sub watch {
-    my ($minutes) = @_;
+    my $delay_s = Detour::HA::delay_s(@_);
     my ($memory, $last) = ({}, '');
 
-    die "the delay is a number of minutes from 1 to 9999, not $minutes\n" if $minutes !~ /^[1-9]\d{0,3}\z/a;
     local $Detour::Nodes::LIMIT_S = 60;
     while (1) {
-        eval { step($memory, $minutes * 60); await_mode() };
+        eval { step($memory, $delay_s); await_mode() };
         warn $@ if $@ && $@ ne $last;
         $last = $@;
         eval { rest(); 1 } or sleep $INTERVAL_S;

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# What evacuation and shutdown read from Proxmox VE's HA manager, and record.
+# What evacuation, shutdown and the last resort read from Proxmox VE's HA manager, and record.
 package Detour::HA;
 
 use strict;
@@ -7,9 +7,9 @@ use warnings;
 
 use JSON::PP;
 
-use Detour::Nodes qw(is_on_node read_file);
+use Detour::Nodes qw(is_on_node read_file run);
 
-my $STATE = '/var/lib/detour-proxmox';
+our $STATE = '/var/lib/detour-proxmox';
 
 # The manager's node_status, node_request and service_status.  It dies without the
 # cluster file system, so that no caller takes that for a change.
@@ -49,13 +49,21 @@ sub route {
         map { PVE::Storage::Custom::DetourPlugin::luns($_) } values storages()->%*);
 }
 
+# delay_s MINUTES - a service's argument.
+sub delay_s {
+    my ($minutes) = @_;
+
+    die "the delay is a number of minutes from 1 to 9999, not $minutes\n" if $minutes !~ /^[1-9]\d{0,3}\z/a;
+    return $minutes * 60;
+}
+
 # announce PRIORITY TEXT - in the cluster log and the journal.
 sub announce {
     PVE::SafeSyslog::initlog('detour');
     PVE::Cluster::log_msg($_[0], 'root@pam', $_[1]);
 }
 
-# load NAME, save NAME HASH - a record that outlives a reboot.
+# load NAME, save NAME HASH - a record that outlives a reboot or a reset.
 sub load {
     my $record = eval { decode_json(read_file("$STATE/$_[0].json")) };
 
@@ -65,6 +73,7 @@ sub load {
 sub save {
     mkdir $STATE;
     PVE::Tools::file_set_contents("$STATE/$_[0].json", encode_json($_[1]));
+    run('sync failed', 'sync', "$STATE/$_[0].json", $STATE);
 }
 
 1;

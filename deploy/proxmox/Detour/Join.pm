@@ -86,7 +86,7 @@ sub start_node {
     my @units = qw(detour-proxy detour-health);
     my @luns = luns_of(config_of($node), $node);
 
-    push @units, 'detour-evacuate' if system(qw(systemctl --quiet is-enabled detour-evacuate)) == 0;
+    push @units, grep { system(qw(systemctl --quiet is-enabled), $_) == 0 } qw(detour-evacuate detour-last-resort);
     push @units, map { "detour-plugin\@$_" } @luns;
     run_on($node, 'the reload failed', qw(systemctl try-reload-or-restart detour-proxy detour-health));
     run_on($node, 'detour does not start', qw(systemctl enable --now), @units);

@@ -242,7 +242,7 @@ sub move_back {
 }
 
 sub stop_services {
-    systemctl(qw(disable --now detour-proxy detour-health detour-evacuate));
+    systemctl(qw(disable --now detour-proxy detour-health detour-evacuate detour-last-resort));
     systemctl(qw(stop detour-check));
 }
 

@@ -15,6 +15,10 @@ package PVE::Cluster {
     sub cfs_lock_firewall { eval { $_[2]->() } }
     sub get_config { open my $file, '<', "/etc/pve/$_[0]" or return undef; return join '', <$file> }
 
+    my %announced;    # the nodes of a test share one process
+    sub broadcast_node_kv { $announced{ $_[0] }{ PVE::INotify::nodename() } = $_[1] }
+    sub get_node_kv { return $announced{ $_[0] } }
+
     sub log_msg {
         open my $file, '>>:utf8', '/run/cluster-log' or die $!;
         print $file "$PVE::SafeSyslog::tag @_\n";
