@@ -5,7 +5,7 @@
 #
 # Goal: it names the host and LUN that miss a failover, give a VM an error, or lack their paths.
 # Timeline: an array that drops commands is refused.  A route changes during a simulated fault.  A VM
-# gets an error.  The array refuses to fence on the VMs' LUN.  The restoring command restores nothing.
+# gets an error.  No peer serves the VMs' LUN.  The restoring command restores nothing.
 
 # shellcheck source=tests/lib/site.sh
 . "$(dirname "$0")/../../lib/site.sh"
@@ -37,18 +37,14 @@ vm_error() {
     expect_clean "after that error"
 }
 
-# Only an abandoned write needs a fence, and the guest may be reading.  So one more VM only writes.
+# The peers stop serving only the VMs' LUN, after the test has examined them.
 missed_failover() {
-    typed a "systemd-run --unit writer sh -c \\
-        'while sleep 0.5; do dd if=/dev/zero of=/dev/detour/disk bs=4k seek=15000 count=1 oflag=direct status=none; done'"
-    array rule name=abort op=pr-out sa=5 lun=2 sense=5/24/00 >/dev/null
-    array rule name=preempt op=pr-out sa=4 lun=2 sense=5/24/00 >/dev/null
-    site_start --yes --steps all-paths --outage 6 --cut "$CUT" --restore "$RESTORE" "$SPARE"
+    local h
+    site_start --yes --steps all-paths --outage 6 --restore "$RESTORE" "$SPARE" \
+        --cut "ssh b detourctl drain --force && ssh c detourctl drain --force && $CUT"
     site_ends "it fails when a real LUN misses its failover" 1 'FAILED: .*LUN disk on a'
     check "its row has no route" logged site '^a +disk +[0-9.]+ s +NONE'
-    array forget abort >/dev/null
-    array forget preempt >/dev/null
-    typed a "systemctl stop writer"
+    for h in b c; do typed $h "detourctl undrain"; done
     expect_clean "after that failure"
 }
 
