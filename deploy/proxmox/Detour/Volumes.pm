@@ -17,9 +17,9 @@ use Detour::Nodes qw(attempt read_file run);
 use Detour::Survey;
 
 my $STEP_S = 60;        # then the caller looks at the other nodes again
-my $PART_S = 4;         # tasks wait 10 s for a lock
+my $PART_S = 6;         # tasks wait 10 s for a lock
 my $PART_LIMIT_S = 45;  # the storage's lock lasts 60 s
-my $FIRST_EXTENTS = 64;
+my $LEAST_EXTENTS = 16; # smaller parts would be no faster
 my $TAG = 'detour-retiring';
 my %CONFIG_CLASS = ('qemu-server' => 'PVE::QemuConfig', lxc => 'PVE::LXC::Config');
 
@@ -220,7 +220,7 @@ sub move_volume {
     my ($group, $volume, $guests, $extents, @luns) = @_;
     my $end = time + $STEP_S;
 
-    $extents ||= $FIRST_EXTENTS;
+    $extents ||= $LEAST_EXTENTS;
     while (time < $end) {
         my $began;
 
@@ -228,7 +228,7 @@ sub move_volume {
             with_group_locked($group, sub { $began = time; move_part($group, $volume, $extents, @luns) });
         }) or return 0;
         $extents *= 2 if time - $began < $PART_S && $extents < 1 << 16;
-        $extents = int($extents / 2) || 1 if time - $began > 2 * $PART_S;
+        $extents /= 2 if time - $began > 2 * $PART_S && $extents > $LEAST_EXTENTS;
         sleep 2;    # those who wait for a lock try once a second
     }
     return $extents;
