@@ -18,6 +18,7 @@
     - item.settings.fence == 'pr' and first[:1] == [detour_self]
     - ('[lun ' ~ item.name ~ ']') in detour_loaded.splitlines()
 
+# Only in the run that retires it, because another LUN can get the device's name later.
 - name: Remove the devices of the retired LUNs
   ansible.builtin.script: remove-device {{ item.name | quote }} {{ item.settings.device | quote }}
   register: detour_device_removed
@@ -25,6 +26,7 @@
   loop: "{{ detour_retired }}"
   loop_control:
     label: "{{ item.name }}"
+  when: ('[lun ' ~ item.name ~ ']') in detour_loaded.splitlines()
 
 - name: Remove the keys of the hosts that have left
   vars:
