@@ -6,6 +6,7 @@
 
 /* What has completed since an older sample says nothing about the present. */
 #define COMPARABLE_MS 5000
+static constexpr unsigned REFILL_MS = 1000;
 
 void
 life_note_read(struct life *l, uint64_t done_ms)
@@ -69,10 +70,14 @@ bool
 life_sample_disk(struct life *l, const struct traffic *t, uint64_t read_ms,
                  uint64_t now_ms)
 {
+    /* A sample can catch a full queue between a completion and the next command. */
+    bool refilled =
+        t->full && l->signs.held_ms && now_ms < l->signs.held_ms + REFILL_MS;
+
     compare(l, t, now_ms);
     if (t->uncounted && t->commands == 0)
         l->signs.writes.prompt_ms = now_ms;
-    if (!read_ms || l->quiet_ms == now_ms || l->has_sent)
+    if (!read_ms || l->quiet_ms == now_ms || (l->has_sent && !refilled))
         return false;
     /* A read that others have overtaken is lost, unless the queue was full. */
     if (read_ms < l->quiet_ms && now_ms > l->signs.crowded_ms + COMPARABLE_MS)

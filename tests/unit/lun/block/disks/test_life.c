@@ -40,6 +40,21 @@ test_a_silent_path_is_not_held_when_linux_takes_its_commands_back(void **state)
 }
 
 static void
+test_a_full_queue_that_is_refilled_stays_held(void **state)
+{
+    const struct traffic full = {.commands = 32, .full = true, .sectors = 8};
+    const struct traffic gap = {.commands = 31, .sectors = 16};
+    const struct traffic again = {.commands = 32, .full = true, .sectors = 16};
+    struct life l = {};
+
+    (void)state;
+    life_sample_disk(&l, &full, 0, 10000);
+    assert_true(life_sample_disk(&l, &full, 10000, 10250));
+    assert_false(life_sample_disk(&l, &gap, 0, 10500));
+    assert_true(life_sample_disk(&l, &again, 10500, 10750));
+}
+
+static void
 test_sectors_count_for_the_time_of_the_earlier_sample(void **state)
 {
     struct life l = {0};
@@ -202,6 +217,7 @@ main(void)
         cmocka_unit_test(test_writes_flow_only_while_they_are_prompt_or_absent),
         cmocka_unit_test(test_writes_that_find_the_queue_full_are_not_prompt),
         cmocka_unit_test(test_refused_writes_are_not_prompt),
+        cmocka_unit_test(test_a_full_queue_that_is_refilled_stays_held),
         cmocka_unit_test(test_a_lost_read_is_no_full_queue),
         cmocka_unit_test(test_a_read_that_adds_no_command_is_held),
         cmocka_unit_test(
