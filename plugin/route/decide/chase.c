@@ -2,10 +2,10 @@
 /* Counts the moves from one late route to the next. */
 #include "plugin/route/decide/chase.h"
 
-#include <sys/param.h>
-
 /* Only signs of life keep a late route from being noticed for so long. */
 #define SEEMED_BUSY_MS 4000
+/* Just under Linux's usual timeout. */
+static constexpr unsigned UNAIDED_MS = 28000;
 
 static bool
 has_moved_request(const struct chase *c, uint64_t waited_ms, uint64_t now_ms)
@@ -34,22 +34,26 @@ chase_arrived(struct chase *c, const struct fault_state *fault,
         c->fled = fault->kind == FAULT_GONE && has_just_fled(c, now_ms);
     }
     if (fault->kind != FAULT_GONE)
-        c->lost_after_ms =
-            fault->loses ? fault->noticed_ms - fault->began_ms : 0;
+        c->seemed_lossy = fault->loses;
     c->arrived_ms = now_ms;
 }
 
+/* A lost request cannot complete before Linux has repeated it. */
 void
-chase_note_wait(struct chase *c, uint64_t oldest_ms, uint64_t now_ms)
+chase_recovered(struct chase *c, const struct fault_state *fault,
+                uint64_t oldest_ms, uint64_t now_ms)
 {
-    if (c->lost_after_ms && oldest_ms >= MAX(c->lost_after_ms, SEEMED_BUSY_MS))
-        c->futile_ms = now_ms;
+    uint64_t took_ms = now_ms - fault->began_ms;
+    bool has_completed = oldest_ms + SEEMED_BUSY_MS <= took_ms;
+
+    if (fault->loses && has_completed && took_ms < UNAIDED_MS)
+        c->slow_ms = now_ms;
 }
 
 bool
-chase_was_futile(const struct chase *c, uint64_t now_ms)
+chase_expects_slow(const struct chase *c, uint64_t now_ms)
 {
-    return c->futile_ms && now_ms < c->futile_ms + CHASE_FUTILE_MS;
+    return c->slow_ms && now_ms < c->slow_ms + CHASE_SLOW_MS;
 }
 
 uint64_t
@@ -63,7 +67,7 @@ chase_patience_ms(const struct chase *c, const struct fault_state *fault,
 
     if (!same_request && !in_a_row)
         return 0;
-    if (same_request && c->lost_after_ms && fault->loses)
+    if (same_request && c->seemed_lossy && fault->loses)
         return CHASE_LINUX_MS;
     for (unsigned i = 1; i < c->moves && ms < CHASE_MOST_MS; i++)
         ms *= 2;

@@ -29,18 +29,17 @@
 
 /* Linux aborts and repeats a command after 30 s, or twice that over iSCSI. */
 constexpr unsigned CHASE_LINUX_MS = 60000;
-/* For how long a move that did not help is remembered. */
-constexpr unsigned CHASE_FUTILE_MS = 3600000;
+/* For how long a request is remembered that seemed lost, but was only slow. */
+constexpr unsigned CHASE_SLOW_MS = 3600000;
 
 /* All zeroes: nothing has happened. */
 struct chase {
     unsigned moves;      /* from a late route, in this chase */
     bool fled;           /* no planned move has followed them */
     bool seemed_busy;    /* the last of those routes did */
+    bool seemed_lossy;   /* and it seemed to lose commands */
     uint64_t arrived_ms; /* when the last move of any kind ended */
-    /* If the route has fled from a lost request: how long that had waited; or 0. */
-    uint64_t lost_after_ms;
-    uint64_t futile_ms; /* when the next route was last just as late; or 0 */
+    uint64_t slow_ms;    /* when such a slow request last completed; or 0 */
 };
 
 /* chase_arrived - another route serves.
@@ -50,11 +49,14 @@ struct chase {
 void chase_arrived(struct chase *c, const struct fault_state *fault,
                    uint64_t waited_ms, uint64_t now_ms);
 
-/* chase_note_wait - the route has had its oldest request for oldest_ms. */
-void chase_note_wait(struct chase *c, uint64_t oldest_ms, uint64_t now_ms);
+/* chase_recovered - the route's fault has ended without a move, and no path was silent.
+ *
+ * oldest_ms: the age of the oldest request in flight */
+void chase_recovered(struct chase *c, const struct fault_state *fault,
+                     uint64_t oldest_ms, uint64_t now_ms);
 
-/* chase_was_futile - has a recent move for a lost request not helped? */
-bool chase_was_futile(const struct chase *c, uint64_t now_ms);
+/* chase_expects_slow - has a recent request seemed lost, and been only slow? */
+bool chase_expects_slow(const struct chase *c, uint64_t now_ms);
 
 /* chase_patience_ms - for how long the route may be late before it is left. */
 uint64_t chase_patience_ms(const struct chase *c,

@@ -38,17 +38,18 @@ route_note_fault(struct route *r, const struct scene *s)
             wait_ms = MAX(wait_ms, s->opt->probe_timeout_ms);
         gone = ev == ROUTE_EV_PEER_LOST || ev == ROUTE_EV_PEER_ERROR;
     }
-    if (gone || wait_ms)
+    if (gone || wait_ms) {
         fault_note(&r->fault, gone ? FAULT_GONE : FAULT_LATE, wait_ms, hung_ms,
                    s->now_ms);
-    else if (!route_holds(r->phase))
+    } else if (!route_holds(r->phase)) {
+        if (route_evidence(r, s)[EVIDENCE_IMPAIRED] < r->fault.began_ms)
+            chase_recovered(&r->chase, &r->fault, v->oldest_ms, s->now_ms);
         r->fault = (struct fault_state){0};
+    }
     r->called_off &= r->fault.kind != FAULT_NONE;
-    if (!route_holds(r->phase)) {
+    if (!route_holds(r->phase))
         r->fault.loses =
             r->fault.kind == FAULT_LATE && route_loses_commands(r, s);
-        chase_note_wait(&r->chase, v->oldest_ms, s->now_ms);
-    }
     r->fault.nvme = r->served_by == ROUTE_SELF && v->local_nvme;
     /* Some arrays run no other command during a fence. */
     if (r->fencer != ROUTE_SELF && v->peers[r->fencer].stalled &&

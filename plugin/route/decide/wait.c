@@ -294,7 +294,7 @@ peer_is_busy(const struct route *r, const struct scene *s)
 }
 
 /* Nothing but the request's age shows a fault.  The host has also passed a test since,
- * unless a recent move has shown that the array has such requests. */
+ * unless the array is known to have such requests. */
 static bool
 seems_only_slow(const struct route *r, const struct scene *s)
 {
@@ -304,17 +304,17 @@ seems_only_slow(const struct route *r, const struct scene *s)
            !route_only_writes_hang(r, s) &&
            ms[EVIDENCE_IMPAIRED] < r->fault.began_ms &&
            (ms[EVIDENCE_TESTED] >= r->fault.began_ms ||
-            chase_was_futile(&r->chase, s->now_ms));
+            chase_expects_slow(&r->chase, s->now_ms));
 }
 
 /* A move starts a slow request again, and fences the host that has it.  That is
- * worth one early try from the local paths, unless the last one did not help. */
+ * worth one early try from the local paths, unless such requests are expected. */
 bool
 route_sits_out(const struct route *r, const struct scene *s)
 {
     uint64_t late_ms = MAX(s->now_ms - r->fault.began_ms, s->view->waited_ms);
     bool may_try = r->served_by == ROUTE_SELF && late_ms < TRY_MS &&
-                   !chase_was_futile(&r->chase, s->now_ms);
+                   !chase_expects_slow(&r->chase, s->now_ms);
 
     return seems_only_slow(r, s) && !may_try &&
            s->now_ms < r->fault.noticed_ms + CHASE_LINUX_MS;

@@ -83,20 +83,18 @@ test_a_request_counts_as_lost_only_once(void **state)
 }
 
 static void
-test_a_move_was_futile_if_the_next_route_is_as_late(void **state)
+test_a_lost_request_that_completes_unaided_was_only_slow(void **state)
 {
     struct chase c = {};
 
     (void)state;
-    chase_arrived(&c, &lost, 8000, 8000);
-    chase_arrived(&c, &gone, 0, 9000);
-    chase_note_wait(&c, 6900, 20000);
-    assert_false(chase_was_futile(&c, 20000));
-    chase_note_wait(&c, 7000, 20100);
-    chase_arrived(&c, &planned, 0, 300000);
-    chase_note_wait(&c, 9000, 400000);
-    assert_true(chase_was_futile(&c, 20000 + CHASE_FUTILE_MS));
-    assert_false(chase_was_futile(&c, 20100 + CHASE_FUTILE_MS));
+    chase_recovered(&c, &busy, 0, 9000);
+    chase_recovered(&c, &lost, 9000, 9000); /* it is still in flight */
+    chase_recovered(&c, &lost, 0, 30000);   /* Linux has repeated it */
+    assert_false(chase_expects_slow(&c, 30000));
+    chase_recovered(&c, &lost, 0, 20000);
+    assert_true(chase_expects_slow(&c, 19999 + CHASE_SLOW_MS));
+    assert_false(chase_expects_slow(&c, 20000 + CHASE_SLOW_MS));
 }
 
 int
@@ -111,7 +109,8 @@ main(void)
             test_a_failback_ends_the_chase_but_a_lost_peer_does_not),
         cmocka_unit_test(test_failed_routes_begin_no_chase),
         cmocka_unit_test(test_a_request_counts_as_lost_only_once),
-        cmocka_unit_test(test_a_move_was_futile_if_the_next_route_is_as_late),
+        cmocka_unit_test(
+            test_a_lost_request_that_completes_unaided_was_only_slow),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
