@@ -71,6 +71,8 @@ enum rule {
     RULE_KEY_ORDER,
     /* "gone-fence": before a VM starts, dead and silent hosts are fenced */
     RULE_GONE_FENCE,
+    /* "life": only heartbeats that prove an unbroken life spare a silent host */
+    RULE_LIFE,
     /* "left-behind": a proxy that holds a departed client's writes has its own
      * host fenced */
     RULE_LEFT_BEHIND,

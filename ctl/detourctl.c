@@ -113,8 +113,7 @@ static const struct command {
     {"gone", ctl_gone, 1, HOSTS_MAX,
      JSON | FOLLOW | WAIT | OFF_IF | LUN | ANY | FORCE | STRICT, true,
      .help = {"HOST...", "fence powered-off hosts and wait for their writes",
-              "gone h3 --strict --wait 10m",
-              "for restarting VMs after a failure"}},
+              "gone h3 --wait 10m", "for restarting VMs after a failure"}},
     {"settled", ctl_settled, 0, 1, PLUGINS | WAIT, false,
      .help = {"[LUN]", "wait for this host's in-flight writes to complete",
               "settled vmstore --wait 2m", NULL}},
@@ -306,7 +305,6 @@ parse_options(struct ctl *c, int argc, char **argv, unsigned *given)
     c->follow = *given & FOLLOW;
     c->any = *given & ANY;
     c->force = *given & FORCE;
-    c->strict = *given & STRICT;
     c->overwrite = *given & OVERWRITE;
     c->save = *given & SAVE;
     c->yes = *given & YES;

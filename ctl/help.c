@@ -33,7 +33,7 @@ static const char options[] =
     "succeeds\n"
     "  --force              drain, grow, reserve: despite the risk to VMs;\n"
     "                       gone: let VMs start although peers are not clear\n"
-    "  --strict             gone: fail if a host is clear only with a warning\n"
+    "  --strict             gone: fail without evidence (the default)\n"
     "  --overwrite          prove: allow the LUN's data to be destroyed\n"
     "  --yes                drill, init: do not ask for confirmation\n"
     "  --dry-run            check: before the setup; init: only show changes;\n"

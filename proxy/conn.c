@@ -31,6 +31,7 @@
 #include "common/nbd/nbd.h"
 #include "common/point.h"
 #include "proxy/park.h"
+#include "proxy/share/share_fence.h"
 #include "proxy/status.h"
 #include "proxy/transmit/transmit.h"
 
@@ -398,6 +399,16 @@ answer_query(struct conn *c)
     return true;
 }
 
+/* The network can deliver a dead host's last heartbeat late.  But a plugin sends
+ * the next one only after our answer. */
+static void
+note_heartbeat(struct conn *c, struct share *s, const struct export_name *name)
+{
+    if (c->heartbeat_ms && !name->rebooted)
+        share_fence_note_life(s, c->peer, c->heartbeat_ms);
+    c->heartbeat_ms = clock_real_ms();
+}
+
 static enum end
 info(struct conn *c)
 {
@@ -410,6 +421,8 @@ info(struct conn *c)
     int rc = find_share(c, &name, &s, &why);
 
     c->server->heard_ms[c->peer - c->server->config->hosts] = clock_ms();
+    if (!rc && name.pad > 0)
+        note_heartbeat(c, s, &name);
     if (!rc)
         rc = describe(c, s, &name, &st, text, sizeof text, &why);
     if (rc) {

@@ -52,6 +52,7 @@ struct conn {
     bool parked;
     bool stands_by;             /* its last option was NBD_OPT_INFO */
     bool ended;                 /* while it was parked */
+    uint64_t heartbeat_ms;      /* when its last one arrived; or 0 */
     uint64_t idle_ms;           /* the next option is due */
     enum negotiate_event event; /* not answered yet; NEGOTIATE_MORE: none */
     struct stream stream;

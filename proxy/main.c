@@ -404,6 +404,7 @@ main(int argc, char **argv)
     if (status >= 0)
         return status;
     arguments = argv;
+    status_init();
     log_init("detour-proxy", o.debug ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO);
     if (!separate_resume())
         return 1;

@@ -23,6 +23,47 @@
 #include "proxy/share/share_fence.h"
 #include "proxy/share/share_size.h"
 
+/* ---- out of memory ------------------------------------------------------- */
+
+static json_malloc_t allocate;
+static atomic_uint failed_allocations;
+
+static void *
+allocate_and_count(size_t size)
+{
+    void *p = allocate(size);
+
+    if (!p)
+        failed_allocations++;
+    return p;
+}
+
+void
+status_init(void)
+{
+    json_free_t release;
+
+    json_get_alloc_funcs(&allocate, &release);
+    json_set_alloc_funcs(allocate_and_count, release);
+}
+
+/* text becomes empty if the answer does not fit, or may lack a part.
+ *
+ * failed:  failed_allocations before the answer was begun
+ * returns: the length that it would take */
+static size_t
+print_answer(const json_t *answer, unsigned failed, char *text)
+{
+    size_t len = json_dumpb(answer, text, EXPORT_NAME_MAX,
+                            JSON_COMPACT | JSON_REAL_PRECISION(7));
+
+    text[len <= EXPORT_NAME_MAX && failed == failed_allocations ? len : 0] =
+        '\0';
+    return len;
+}
+
+/* ---- the answers --------------------------------------------------------- */
+
 static json_t *
 member(const struct session_member *m, uint64_t now_ms)
 {
@@ -68,7 +109,7 @@ add_work(void *opaque, const struct session_client *c,
 }
 
 static json_t *
-share(struct share *s)
+share(struct share *s, const _Atomic uint64_t *heard_ms)
 {
     json_t *sessions = json_array(), *clients = json_array();
     struct lun_status lun = {0};
@@ -81,7 +122,7 @@ share(struct share *s)
         lun_get_status(share_lun(s), &lun);
     return json_pack(
         "{s:s, s:s, s:s, s:o, s:b, s:b, s:b, s:b, s:I, s:I, s:o, s:o, s:o,"
-        " s:f, s:o*, s:b}",
+        " s:f, s:o*, s:b, s:o*}",
         "lun", share_config(s)->name, "state", serve_state_name(st.serve.state),
         "reason", st.serve.reason, "since_s",
         report_age(st.serve.since_ms, clock_ms()), "draining", (int)st.drain,
@@ -92,7 +133,8 @@ share(struct share *s)
         "sessions", sessions, "clients", clients, "idle_s",
         (double)st.idle_ms / 1000, "start_waits_for",
         st.blocked[0] ? report_text(st.blocked) : NULL, "register_failed",
-        (int)st.serve.register_failed);
+        (int)st.serve.register_failed, "absent",
+        share_fence_absent(s, heard_ms));
 }
 
 /* It comes last, since that is the way a write moves.
@@ -117,7 +159,8 @@ status(struct server *s, json_t **reply)
 
     for (size_t i = 0; i < s->nshares; i++)
         json_array_append_new(
-            luns, with_carried(s, s->shares[i], share(s->shares[i])));
+            luns,
+            with_carried(s, s->shares[i], share(s->shares[i], s->heard_ms)));
     pthread_mutex_lock(&s->lock);
     conns = s->nconns;
     draining = s->draining;
@@ -203,22 +246,17 @@ share_writes(struct share *s)
 void
 status_writes(struct server *s, const char *lun, char *text)
 {
+    unsigned failed = failed_allocations;
     struct share *found = server_share(s, lun);
     json_t *one = found ? with_carried(s, found, share_writes(found)) : NULL;
-    /* Without memory, a LUN that is served must not look like one that is not. */
-    json_t *all = found && !one ? NULL
-                                : json_pack("{s:s, s:[o*]}", "host",
-                                            s->config->self->name, "luns", one);
-    size_t format = JSON_COMPACT | JSON_REAL_PRECISION(7);
-    size_t len;
+    json_auto_t *all =
+        json_pack("{s:s, s:[o*]}", "host", s->config->self->name, "luns", one);
 
-    if (shutdown_phase(s->config->rundir) != SHUTDOWN_NONE)
+    if (all && shutdown_phase(s->config->rundir) != SHUTDOWN_NONE)
         json_object_set_new(one, "shutting_down", json_true());
-    len = json_dumpb(all, text, EXPORT_NAME_MAX, format);
-    if (len > EXPORT_NAME_MAX && json_object_del(one, "sessions") == 0)
-        len = json_dumpb(all, text, EXPORT_NAME_MAX, format);
-    text[len <= EXPORT_NAME_MAX ? len : 0] = '\0';
-    json_decref(all);
+    if (print_answer(all, failed, text) > EXPORT_NAME_MAX &&
+        json_object_del(one, "sessions") == 0)
+        print_answer(all, failed, text);
 }
 
 static json_t *
@@ -246,11 +284,10 @@ void
 status_query(struct server *s, const struct config_host *asker,
              const struct export_name *name, char *text)
 {
+    unsigned failed = failed_allocations;
     json_auto_t *answer = ask_share(s, asker, name);
-    size_t len = json_dumpb(answer, text, EXPORT_NAME_MAX,
-                            JSON_COMPACT | JSON_REAL_PRECISION(7));
 
-    text[len <= EXPORT_NAME_MAX ? len : 0] = '\0';
+    print_answer(answer, failed, text);
 }
 
 static unsigned
@@ -303,9 +340,9 @@ starts(struct server *s, const json_t *body)
     return 200;
 }
 
-unsigned
-status_handle(void *opaque, const char *method, const char *path,
-              const json_t *body, json_t **reply)
+static unsigned
+dispatch(void *opaque, const char *method, const char *path, const json_t *body,
+         json_t **reply)
 {
     if (strcmp(method, "GET") == 0 && strcmp(path, "/status") == 0)
         return status(opaque, reply);
@@ -318,4 +355,17 @@ status_handle(void *opaque, const char *method, const char *path,
     if (strcmp(method, "POST") == 0 && strcmp(path, "/starts") == 0)
         return starts(opaque, body);
     return mistake(reply, 404, "GET /status, POST /drain, POST /undrain");
+}
+
+unsigned
+status_handle(void *opaque, const char *method, const char *path,
+              const json_t *body, json_t **reply)
+{
+    unsigned failed = failed_allocations;
+    unsigned code = dispatch(opaque, method, path, body, reply);
+
+    if (failed == failed_allocations)
+        return code;
+    json_decref(*reply);
+    return mistake(reply, 500, "the proxy is out of memory");
 }

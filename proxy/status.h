@@ -7,6 +7,13 @@
 
 #include "proxy/server.h"
 
+/* status_init - from now on, an answer fails if memory runs out while it is made.
+ * detourctl gone would read one that lacks a part as fewer writes.
+ *
+ * threads: call it once, before there are others
+ */
+void status_init(void);
+
 /* status_handle - a control_handler; opaque is the struct server.
  *
  *   GET /status            everything, below
@@ -27,7 +34,7 @@
  *                           "bytes_written"}]}]}
  *
  * client and generation are null for a plain NBD client; clients has all that
- * there have been.
+ * there have been.  A LUN can also have "absent", of share_fence_absent.
  */
 unsigned status_handle(void *opaque, const char *method, const char *path,
                        const json_t *body, json_t **reply);

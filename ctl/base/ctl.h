@@ -27,7 +27,6 @@ struct ctl {
     const char *client;    /* or NULL */
     bool json, follow;
     bool force;                       /* drain's, reserve's, gone's */
-    bool strict;                      /* gone's */
     bool brief;                       /* the short form; never with json */
     bool without_health; /* ctl_diagnose uses no answer that can be forged */
     bool save;                        /* check's */

@@ -57,8 +57,10 @@ ctl_proxies_ask(const struct config *c, const char *const *luns, size_t nluns,
         names[i].ask = EXPORT_ASK_WRITES;
     }
     for (size_t i = 0; i < n; i++)
-        queries[i] = (struct query){
-            .host = proxies[i].host, .names = names, .nnames = nluns};
+        queries[i] = (struct query){.host = proxies[i].host,
+                                    .names = names,
+                                    .nnames = nluns,
+                                    .timeout_ms = proxies[i].timeout_ms};
     query_ask(c, queries, n);
     for (size_t i = 0; i < n; i++)
         take_answer(&proxies[i], &queries[i]);

@@ -15,6 +15,7 @@
 struct ctl_proxy {
     /* set by the caller */
     const struct config_host *host;
+    unsigned timeout_ms; /* for a host that is expected to be off; or 0 */
 
     /* The answer, or NULL; the caller releases it.  It has the form of the
      * proxy's /status, with the fields of status_writes() in proxy/status.h.

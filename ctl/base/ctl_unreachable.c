@@ -39,10 +39,12 @@ test_ports(const struct config *c, struct ctl_proxy *proxies, size_t n)
 
     for (size_t i = 0; i < n; i++) {
         tls_works |= proxies[i].answer != NULL;
-        timeouts += proxies[i].timed_out;
+        timeouts += proxies[i].timed_out && !proxies[i].timeout_ms;
     }
     for (size_t i = 0; i < n; i++) {
-        bool accepts = !tls_works && !(proxies[i].timed_out && timeouts == 1) &&
+        bool expected =
+            proxies[i].timed_out && (timeouts == 1 || proxies[i].timeout_ms);
+        bool accepts = !tls_works && !expected &&
                        ctl_unreachable_accepts(c, proxies[i].host);
 
         news |= accepts && !proxies[i].only_accepts;
@@ -61,11 +63,13 @@ ctl_unreachable_ask(const struct config *c, const char *const *luns,
     size_t repeats = 0;
 
     do {
-        uint64_t late_ms = clock_ms() + QUERY_TIMEOUT_MS;
+        uint64_t began_ms = clock_ms();
 
         ctl_proxies_ask(c, luns, nluns, proxies, n);
         for (size_t i = 0; i < n; i++)
-            proxies[i].timed_out = proxies[i].failed_ms >= late_ms;
+            proxies[i].timed_out =
+                proxies[i].failed_ms >=
+                began_ms + (proxies[i].timeout_ms ?: QUERY_TIMEOUT_MS);
     } while (test_ports(c, proxies, n) && repeats++ < n);
 }
 

@@ -21,23 +21,11 @@
 /* By this much a heartbeat may be late. */
 #define QUIET_SLACK_MS 1500
 
-#define SPACED                                                                 \
-    "it may have written since its last fence: restore the silent hosts, "     \
-    "name those that are powered off in detourctl gone, or wait up to 8 "      \
-    "minutes for the next fence"
-#define ALONE                                                                  \
-    "no other host responds: restore this host's network, or name the "        \
-    "hosts that are powered off in detourctl gone"
-#define HOLDS_OWN     ": the array may still hold its last writes"
-#define HOLDS_CARRIED ": the array may still hold writes that it has carried"
-#define WAIT_OWN                                                               \
-    "remove that cause; without --strict, this wait ends within 30 seconds"
-#define WAIT_CARRIED                                                           \
-    "remove that cause; without --strict, this wait ends within 5 minutes"
-#define STARTING "a host may be booting: wait for its proxy to start"
-#define SPARED                                                                 \
-    "it does not respond and was not fenced, because it may be running VMs: "  \
-    "before you restart one of those, power it off and run detourctl gone "
+#define HOLDS_OWN     "the array may still hold its last writes"
+#define HOLDS_CARRIED "the array may still hold writes that it has carried"
+#define OR_FORCE                                                               \
+    "or power that host off, wait for the array's command timeout, and run "   \
+    "detourctl gone --any --force"
 
 /* A LUN with targets. */
 struct task {
@@ -51,6 +39,7 @@ struct round {
     const struct gone *g;
     const struct gone_word *words;
     json_t *lines;
+    json_t *index; /* of lines, by LUN and peer */
     uint64_t asked_ms;
     bool is_target[CONFIG_HOSTS_MAX];
     struct task *tasks;
@@ -58,70 +47,135 @@ struct round {
     size_t n;
 };
 
-static json_t *
-find_line(const json_t *lines, const struct config_lun *l,
-          const struct config_host *h)
-{
-    JSON_EACH(line, lines)
-        if (field_is(line, "peer", h->name) && field_is(line, "lun", l->name))
-            return line;
-    return NULL;
-}
+/* ---- the lines ----------------------------------------------------------- */
 
 static void
-update_line(json_t *lines, const struct config_lun *l,
-            const struct config_host *h, json_t *changes)
+index_line(json_t *index, json_t *line)
 {
-    json_t *line = find_line(lines, l, h);
+    const char *lun = field_text(line, "lun");
 
-    if (!line) {
-        line = text_need(gone_clear_line(h->name, l->name));
-        json_array_append_new(lines, line);
-    }
-    json_object_update_new(line, text_need(changes));
+    if (!json_object_get(index, lun))
+        json_object_set_new(index, lun, json_object());
+    if (json_object_set(json_object_get(index, lun), field_text(line, "peer"),
+                        line) < 0)
+        text_need(NULL);
 }
 
 static json_t *
-changes_without_fence(const struct task *task, size_t target,
-                      const json_t *line)
+find_line(const struct round *r, const struct config_lun *l,
+          const struct config_host *h)
+{
+    return json_object_get(json_object_get(r->index, l->name), h->name);
+}
+
+/* The one command that releases the start, once those hosts are off.  The caller
+ * frees it. */
+static char *
+release_command(const struct gone_view *v)
+{
+    char *command = text_format("detourctl gone");
+
+    for (size_t i = 0; i < v->ntargets; i++) {
+        TEXT *before = command;
+
+        command = v->targets[i].cause == GONE_STUCK
+                      ? text_format("%s", before)
+                      : text_format("%s %s", before, v->targets[i].host->name);
+    }
+    return command;
+}
+
+/* The caller frees it. */
+static char *
+advice_of(const struct task *task, const struct gone_target *t)
+{
+    TEXT *command = release_command(&task->view);
+
+    switch (task->decision.step) {
+    case GONE_SPACED:
+        return text_format(
+            "it has registered again since its last fence: restore it, wait up "
+            "to 8 minutes for the next fence, or power it off and run %s",
+            command);
+    case GONE_ALONE:
+        return text_format(
+            "no other host responds: restore this host's network, or power the "
+            "others off and run %s",
+            command);
+    case GONE_UNRESERVED:
+        if (t->cause == GONE_STUCK)
+            return text_format("the LUN is not reserved: restore that host's "
+                               "paths, or run detourctl reserve %s",
+                               task->lun->name);
+        return text_format("the LUN is not reserved: restore that host, or "
+                           "power it off and run %s",
+                           command);
+    case GONE_NO_TLS:
+        return text_format(
+            "TLS works with no host: renew the certificates or the CRL (see "
+            "detourctl check); if no host has failed, run detourctl gone --any "
+            "--force");
+    case GONE_FAILED:
+        return text_format("remove that cause; " OR_FORCE);
+    default:
+        return text_format("wait until it is fenced");
+    }
+}
+
+/* The caller frees it. */
+static char *
+reason_of(const struct task *task, const struct gone_target *t,
+          const json_t *line)
 {
     const struct gone_decision *d = &task->decision;
-    const struct gone_target *t = &task->view.targets[target];
     const char *risk = t->carrier ? HOLDS_CARRIED : HOLDS_OWN;
     TEXT *failure = d->why
                         ? text_format("%s cannot fence it (%s)",
                                       task->lun->hosts[d->fencer]->name, d->why)
                         : text_format("no proxy accepts a request to fence it");
 
+    if (d->step != GONE_FAILED)
+        return text_format("%s", t->blocks ? field_text(line, "reason") : risk);
     if (t->blocks)
-        return json_pack("{s:s++}", "reason", field_text(line, "reason"),
-                         ", and ", failure);
-    if (gone_fence_gives_up(&task->view, d, target))
-        return json_pack("{s:s+}", "warning", failure, risk);
-    return json_pack("{s:b, s:s+, s:s}", "clear", 0, "reason", failure, risk,
-                     "advice", t->carrier ? WAIT_CARRIED : WAIT_OWN);
+        return text_format("%s, and %s", field_text(line, "reason"), failure);
+    return text_format("%s: %s", failure, risk);
 }
 
 static json_t *
-changes(const struct task *task, size_t target, const json_t *line)
+changes(const struct task *task, const struct gone_target *t,
+        const json_t *line)
 {
-    const struct gone_decision *d = &task->decision;
-    const struct gone_target *t = &task->view.targets[target];
+    enum gone_step step = task->decision.step;
 
-    if (d->step == GONE_FENCED)
+    if (step == GONE_QUIESCED)
+        return json_pack("{s:b}", "off", 1);
+    if (step == GONE_FENCED || step == GONE_OUTDATED)
         return json_pack("{s:b, s:b, s:b, s:n, s:n}", "clear", 1, "fenced", 1,
                          "stale", 0, "reason", "advice");
-    if (d->step != GONE_FAILED)
-        return json_pack("{s:b, s:s, s:s}", "clear", 0, "reason",
-                         t->blocks ? field_text(line, "reason")
-                                   : "the array may still hold its writes",
-                         "advice",
-                         d->step == GONE_SPACED  ? SPACED
-                         : d->step == GONE_ALONE ? ALONE
-                         : d->step == GONE_STARTING
-                             ? STARTING
-                             : "wait until it is fenced");
-    return changes_without_fence(task, target, line);
+    TEXT *reason = reason_of(task, t, line);
+    TEXT *advice = advice_of(task, t);
+
+    if (step == GONE_FAILED && t->blocks)
+        return json_pack("{s:s}", "reason", reason);
+    return json_pack("{s:b, s:s, s:s}", "clear", 0, "reason", reason, "advice",
+                     advice);
+}
+
+/* Writes the task's decision into the line of this target. */
+static void
+update_line(struct round *r, const struct task *task, size_t target)
+{
+    const struct gone_target *t = &task->view.targets[target];
+    json_t *line = find_line(r, task->lun, t->host);
+
+    if (!line) {
+        line = text_need(gone_clear_line(t->host->name, task->lun->name));
+        if (json_array_append_new(r->lines, line) < 0)
+            text_need(NULL);
+        index_line(r->index, line);
+    }
+    if (json_object_update_new(line, changes(task, t, line)) < 0)
+        text_need(NULL);
 }
 
 /* ---- whom ---------------------------------------------------------------- */
@@ -139,7 +193,7 @@ add_targets(struct round *r, bool off)
         uint64_t seen_ms = MAX(r->asked_ms, w->failed_ms);
         struct gone_target t;
         bool is_target = gone_target_of(r->g, r->words, at, task->lun,
-                                        find_line(r->lines, task->lun, h), &t);
+                                        find_line(r, task->lun, h), &t);
 
         if (task->view.returned)
             is_target = r->f->fencing[at];
@@ -148,10 +202,7 @@ add_targets(struct round *r, bool off)
         if (!r->f->since_ms[at])
             r->f->since_ms[at] = r->asked_ms;
         r->is_target[at] |= !task->view.returned;
-        t.seen_s = w->off ? GONE_ALONE_S
-                          : (double)(seen_ms - r->f->since_ms[at]) / 1000;
-        if (r->f->runs_ms[at])
-            t.runs_s = (double)(r->asked_ms - r->f->runs_ms[at]) / 1000;
+        t.seen_s = (double)(seen_ms - r->f->since_ms[at]) / 1000;
         task->view.targets[task->view.ntargets++] = t;
         snprintf(name->fence[name->nfence++], EXPORT_WORD_MAX, "%u:%s",
                  h->number, h->name);
@@ -169,19 +220,32 @@ aborts_are_cheap(const struct round *r, const struct config_lun *l)
     return own && quirk_cheap_abort(&own->array, own->id, c->statedir);
 }
 
+/* Hosts can have different timeouts, so the longest counts. */
+static double
+quiesce_s(const struct round *r, const struct config_lun *l)
+{
+    double longest_s = 0;
+
+    for (size_t i = 0; i < r->g->config->nhosts; i++) {
+        const struct gone_share *s =
+            gone_answer_share(r->words[i].proxy, l->name);
+
+        if (s && !*s->defect)
+            longest_s = MAX(longest_s, s->quiesce_s);
+    }
+    return longest_s;
+}
+
 static void
 add_task(struct round *r, const struct config_lun *l)
 {
     const struct config *c = r->g->config;
-    const struct gone_answer *own = r->words[c->self - c->hosts].proxy;
     struct task *task = &r->tasks[r->n];
     unsigned heartbeat_ms = MIN(l->timers.standby_interval * TIMERS_CALM_FACTOR,
                                 TIMERS_STANDBY_MOST_MS);
 
     task->lun = l;
     task->view.quiet_s = (heartbeat_ms + QUIET_SLACK_MS) / 1000.0;
-    task->view.start_s = r->f->start_s;
-    task->view.uptime_s = own ? own->uptime_s : 0;
     task->view.returned = false;
     task->view.alone = true;
     for (size_t i = 0; i < c->nhosts; i++)
@@ -197,6 +261,7 @@ add_task(struct round *r, const struct config_lun *l)
     if (task->view.ntargets == 0)
         return;
     task->view.cheap = aborts_are_cheap(r, l);
+    task->view.quiesce_s = quiesce_s(r, l);
     r->n++;
 }
 
@@ -205,36 +270,38 @@ drop_target(struct round *r, size_t i, size_t at)
 {
     struct gone_view *v = &r->tasks[i].view;
     struct export_name *name = &r->names[i];
+    size_t behind = v->ntargets - at - 1;
 
-    v->targets[at] = v->targets[--v->ntargets];
-    memmove(name->fence[at], name->fence[--name->nfence], EXPORT_WORD_MAX);
+    memmove(&v->targets[at], &v->targets[at + 1], behind * sizeof *v->targets);
+    memmove(&name->fence[at], &name->fence[at + 1],
+            behind * sizeof *name->fence);
+    v->ntargets--;
+    name->nfence--;
+    name->noff -= at < name->noff;
 }
 
-/* Leaves a spared or covered host out of a fence that other targets may still need.
+/* Leaves a host that is clear out of a fence that other targets may still need.
  * returns: whether there was one, so that the answers no longer fit */
 static bool
-drop_spared(struct round *r, size_t i)
+drop_cleared(struct round *r, size_t i)
 {
     struct task *task = &r->tasks[i];
-    struct gone_view *v = &task->view;
-    size_t at = task->decision.spared;
+    enum gone_step step = task->decision.step;
 
-    if (task->decision.step == GONE_SPARED)
-        update_line(
-            r->lines, task->lun, v->targets[at].host,
-            json_pack("{s:s+}", "warning", SPARED, v->targets[at].host->name));
-    else if (task->decision.step != GONE_COVERED)
+    if (step == GONE_QUIESCED || step == GONE_OUTDATED)
+        update_line(r, task, task->decision.cleared);
+    else if (step != GONE_LIVES && step != GONE_COVERED)
         return false;
     task->decision.step = GONE_NOTHING;
-    if (v->ntargets == 1)
+    if (task->view.ntargets == 1)
         return false;
-    drop_target(r, i, at);
+    drop_target(r, i, task->decision.cleared);
     return true;
 }
 
 /* A proxy refuses a request that names its own host.  If all proxies refuse, the
  * hosts that answer are left out, so that one of them can fence the others.
- * returns: as drop_spared */
+ * returns: as drop_cleared */
 static bool
 drop_stuck(struct round *r, size_t i)
 {
@@ -247,28 +314,12 @@ drop_stuck(struct round *r, size_t i)
     if (!task->decision.refused || stuck == 0 || stuck == v->ntargets)
         return false;
     for (size_t at = v->ntargets; at-- > 0;) {
-        const struct gone_target *t = &v->targets[at];
-
-        if (t->cause != GONE_STUCK)
+        if (v->targets[at].cause != GONE_STUCK)
             continue;
-        update_line(r->lines, task->lun, t->host,
-                    changes(task, at, find_line(r->lines, task->lun, t->host)));
+        update_line(r, task, at);
         drop_target(r, i, at);
     }
     return true;
-}
-
-static void
-note_plugins(const struct round *r, const struct task *task)
-{
-    const struct gone_target *t = &task->view.targets[task->decision.spared];
-    uint64_t *runs_ms;
-
-    if (!task->decision.plugins_run)
-        return;
-    runs_ms = &r->f->runs_ms[t->host - r->g->config->hosts];
-    if (!*runs_ms)
-        *runs_ms = clock_ms(); /* a round can wait long for that host */
 }
 
 static void
@@ -318,21 +369,6 @@ take_answers(struct round *r, size_t i, const struct query *queries, size_t n)
     }
 }
 
-/* asked_ms: when the answers were asked for */
-static void
-note_heartbeats(const struct round *r, struct gone_view *v, uint64_t asked_ms)
-{
-    for (size_t i = 0; i < v->ntargets; i++) {
-        struct gone_target *t = &v->targets[i];
-        uint64_t *heard_ms = &r->f->heard_ms[t->host - r->g->config->hosts];
-
-        if (!*heard_ms && gone_fence_has_heard(v, i))
-            *heard_ms = clock_ms();
-        if (*heard_ms && *heard_ms < asked_ms)
-            t->first_heard_s = (double)(asked_ms - *heard_ms) / 1000;
-    }
-}
-
 static void
 look_once(struct round *r)
 {
@@ -357,7 +393,6 @@ look_once(struct round *r)
             r->f->incomplete_ms = since_ms;
         v->incomplete_s = (double)(clock_ms() - since_ms) / 1000;
         v->after_s = after_s;
-        note_heartbeats(r, v, asked_ms);
         r->tasks[i].decision = gone_fence_decide(v);
     }
     for (size_t i = 0; i < n; i++)
@@ -371,7 +406,7 @@ look(struct round *r)
         look_once(r);
         again = false;
         for (size_t i = 0; i < r->n; i++)
-            again |= drop_spared(r, i) || drop_stuck(r, i);
+            again |= drop_cleared(r, i) || drop_stuck(r, i);
     }
 }
 
@@ -391,7 +426,7 @@ order(const struct round *r, const struct config_host *fencer)
             r->tasks[i].lun->hosts[d->fencer] != fencer)
             continue;
         *name = r->names[i];
-        name->ask = EXPORT_ASK_FENCE;
+        name->ask = d->unreserved ? EXPORT_ASK_ABORT : EXPORT_ASK_FENCE;
         name->keyless = d->keyless;
         if (fencer == c->self)
             json_decref(ctl_proxies_ask_own(c, name));
@@ -430,53 +465,81 @@ run_tasks(struct round *r)
 
 /* ---- the result ---------------------------------------------------------- */
 
-/* returns: how many lines now wait for the fence */
-static size_t
-report(const struct task *task, json_t *lines)
+/* A proxy that is stopping or starting can break a handshake too. */
+static bool
+is_hopeless(const struct task *task)
 {
-    for (size_t i = 0; i < task->view.ntargets; i++) {
-        const struct gone_target *t = &task->view.targets[i];
-
-        update_line(lines, task->lun, t->host,
-                    changes(task, i, find_line(lines, task->lun, t->host)));
-    }
-    return task->decision.step == GONE_FENCED ||
-                   task->decision.step == GONE_SPACED ||
-                   task->decision.step == GONE_ALONE ||
-                   task->decision.step == GONE_FAILED
-               ? 0
-               : task->view.ntargets;
+    for (size_t i = 0; i < task->view.ntargets; i++)
+        if (task->decision.step == GONE_NO_TLS &&
+            task->view.targets[i].cause == GONE_UNVERIFIED &&
+            task->view.targets[i].seen_s >= GONE_PATIENCE_S)
+            return true;
+    return false;
 }
 
-bool
+static bool
+awaits_quiesce(const struct task *task)
+{
+    const struct gone_view *v = &task->view;
+
+    for (size_t i = 0; i < v->ntargets; i++)
+        if (task->decision.step != GONE_NOTHING &&
+            task->decision.step != GONE_FENCED && !v->returned &&
+            (v->targets[i].cause == GONE_OFF || v->targets[i].off) &&
+            v->targets[i].off_s < v->quiesce_s)
+            return true;
+    return false;
+}
+
+static enum ctl_fence_outlook
+outlook_of(const struct round *r)
+{
+    size_t pending = 0, unclear = 0;
+
+    for (const struct task *task = r->tasks; task < r->tasks + r->n; task++) {
+        enum gone_step step = task->decision.step;
+
+        if (is_hopeless(task))
+            return CTL_FENCE_HOPELESS;
+        if (awaits_quiesce(task))
+            return CTL_FENCE_QUIESCE;
+        if (step == GONE_WATCH || step == GONE_ORDER || step == GONE_RUNNING ||
+            step == GONE_NO_TLS)
+            pending += task->view.ntargets;
+    }
+    JSON_EACH(line, r->lines)
+        unclear += !field_true(line, "clear") && !field_true(line, "stale");
+    return pending > 0 && unclear <= pending ? CTL_FENCE_SOON : CTL_FENCE_OPEN;
+}
+
+enum ctl_fence_outlook
 ctl_fence(struct ctl_fence *f, const struct gone *g,
           const struct gone_word *words, uint64_t asked_ms, json_t *lines)
 {
     const struct config *c = g->config;
     FREED struct task *tasks = text_array(c->nluns, sizeof *tasks);
     FREED struct export_name *names = text_array(c->nluns, sizeof *names);
-    struct round r = {
-        f, g, words, lines, asked_ms, .tasks = tasks, .names = names};
-    size_t pending = 0, unclear = 0;
+    json_auto_t *index = text_need(json_object());
+    struct round r = {f,     g,        words,          lines,
+                      index, asked_ms, .tasks = tasks, .names = names};
 
-    for (size_t i = 0; i < c->nluns; i++)
-        if (gone_concerns(g, &c->luns[i]) &&
-            c->luns[i].fence == CONFIG_FENCE_PR)
-            add_task(&r, &c->luns[i]);
+    JSON_EACH(line, lines)
+        index_line(index, line);
+    for (const struct config_lun *l = c->luns; l < c->luns + c->nluns; l++)
+        if (gone_concerns(g, l) && l->fence == CONFIG_FENCE_PR && !l->readonly)
+            add_task(&r, l);
     for (size_t i = 0; i < c->nhosts; i++)
         if (!r.is_target[i])
-            f->since_ms[i] = f->runs_ms[i] = 0;
+            f->since_ms[i] = 0;
     if (r.n > 0)
         run_tasks(&r);
     note_fences(&r);
-    for (size_t i = 0; i < r.n; i++) {
-        note_plugins(&r, &tasks[i]);
-        if (tasks[i].decision.step != GONE_NOTHING)
-            pending += report(&tasks[i], lines);
+    for (struct task *task = tasks; task < tasks + r.n; task++) {
+        for (size_t i = 0; i < task->view.ntargets; i++)
+            if (task->decision.step != GONE_NOTHING)
+                update_line(&r, task, i);
         for (size_t m = 0; m < LUN_MEMBERS_MAX; m++)
-            free(tasks[i].view.answers[m]);
+            free(task->view.answers[m]);
     }
-    JSON_EACH(line, lines)
-        unclear += !field_true(line, "clear") && !field_true(line, "stale");
-    return pending > 0 && unclear <= pending;
+    return outlook_of(&r);
 }

@@ -33,7 +33,11 @@
 /* Management controllers are slow, and not to be asked each second. */
 #define POWER_INTERVAL_MS 10000
 /* Even without --wait, a fence is waited for this long. */
-#define FENCE_MS 8000
+#define FENCE_MS 15000
+/* And so long for the quiesce time of NVMe. */
+#define QUIESCE_MS 120000
+/* A host that has left the LUN is probably off, and gets this long to answer. */
+#define ABSENT_MS 300
 /* The usual start after a death raises no alert. */
 #define ALERT_MS 15000
 
@@ -43,12 +47,14 @@ struct inquiry {
     struct gone gone;
     const struct config_host *hosts[CONFIG_HOSTS_MAX]; /* gone.hosts */
     uint64_t began_ms;
-    bool off[CONFIG_HOSTS_MAX];   /* was seen to be off since the beginning */
+    uint64_t off_ms[CONFIG_HOSTS_MAX]; /* it was first seen to be off; or 0 */
     bool alive[CONFIG_HOSTS_MAX]; /* said to be off, and answers */
     uint64_t power_ms;            /* when switches were last asked; 0: never */
     uint64_t power_took_ms;       /* in all */
+    unsigned rounds;
     struct ctl_fence fence;
-    bool fencing; /* the last round waited only for fences */
+    enum ctl_fence_outlook outlook; /* after the last round */
+    bool logged;                    /* that a start waits */
 };
 
 /* A call for each address of some hosts; opaque is the host. */
@@ -133,16 +139,16 @@ ask_power(struct inquiry *q, const struct gone_word *words,
     size_t n = 0;
 
     for (size_t i = 0; i < c->nhosts; i++)
-        if (!words[i].proxy && !status_of(&c->hosts[i], r) && !q->off[i] &&
+        if (!words[i].proxy && !status_of(&c->hosts[i], r) && !q->off_ms[i] &&
             &c->hosts[i] != c->self &&
             (is_asked(q, &c->hosts[i]) ||
              (q->gone.any && words[i].unreachable)))
             silent[n++] = &c->hosts[i];
     if (n > 0)
         ctl_off_ask(q->ctl->off_if, silent, n, off);
-    for (size_t i = 0; i < n; i++)
-        q->off[silent[i] - c->hosts] = off[i];
     q->power_ms = clock_ms();
+    for (size_t i = 0; i < n; i++)
+        q->off_ms[silent[i] - c->hosts] = off[i] ? q->power_ms : 0;
     q->power_took_ms += q->power_ms - began_ms;
 }
 
@@ -162,26 +168,50 @@ ask_own_proxy(const struct config *c, struct ctl_proxy *own)
     ctl_call_fini(&call);
 }
 
+/* own: the answer of this host's proxy, or NULL */
+static bool
+is_absent(const struct inquiry *q, const struct gone_answer *own,
+          const struct config_host *h)
+{
+    const struct config *c = q->gone.config;
+
+    for (const struct config_lun *l = c->luns; l < c->luns + c->nluns; l++)
+        if (config_lun_has(l, h) &&
+            !gone_share_lacks(gone_answer_share(own, l->name), h->name) &&
+            gone_concerns(&q->gone, l))
+            return false;
+    return true;
+}
+
 /* proxies has room for all hosts; returns the number in use. */
 static size_t
 ask_proxies(const struct inquiry *q, struct ctl_proxy *proxies)
 {
     const struct config *c = q->gone.config;
     FREED const char **luns = text_array(c->nluns, sizeof *luns);
+    struct ctl_proxy own = {.host = c->self};
+    struct gone_answer *known;
     size_t nluns = 0, n = 0;
 
     for (size_t i = 0; i < c->nluns; i++)
         if (gone_concerns(&q->gone, &c->luns[i]))
             luns[nluns++] = c->luns[i].name;
-    for (size_t i = 0; i < c->nhosts; i++)
-        if (&c->hosts[i] != c->self && !q->off[i] &&
-            (q->alive[i] || is_asked(q, &c->hosts[i])))
-            proxies[n++].host = &c->hosts[i];
-    ctl_unreachable_ask(c, luns, nluns, proxies, n);
-    if (is_asked(q, c->self)) {
-        proxies[n].host = c->self;
-        ask_own_proxy(c, &proxies[n++]);
+    if (is_asked(q, c->self))
+        ask_own_proxy(c, &own);
+    /* Only the first round is short.  If it fails, that host may matter. */
+    known = q->rounds == 0 ? gone_answer_parse(own.answer) : NULL;
+    for (size_t i = 0; i < c->nhosts; i++) {
+        const struct config_host *h = &c->hosts[i];
+
+        if (h != c->self && !q->off_ms[i] && (q->alive[i] || is_asked(q, h)))
+            proxies[n++] = (struct ctl_proxy){
+                .host = h,
+                .timeout_ms = is_absent(q, known, h) ? ABSENT_MS : 0};
     }
+    gone_answer_destroy(known);
+    ctl_unreachable_ask(c, luns, nluns, proxies, n);
+    if (is_asked(q, c->self))
+        proxies[n++] = own;
     return n;
 }
 
@@ -202,8 +232,10 @@ judge_answers(struct inquiry *q, struct gone_word *words)
     if (q->ctl->off_if &&
         (!q->power_ms || clock_ms() - q->power_ms >= POWER_INTERVAL_MS))
         ask_power(q, words, &r);
-    for (size_t i = 0; i < c->nhosts; i++)
-        words[i].off = q->off[i];
+    for (size_t i = 0; i < c->nhosts; i++) {
+        words[i].off = q->off_ms[i] != 0;
+        words[i].off_s = (double)(clock_ms() - q->off_ms[i]) / 1000;
+    }
     lines = text_need(gone_lines(&q->gone, words));
     for (size_t i = 0; i < c->nhosts; i++) {
         words[i].relayed = NULL;
@@ -224,7 +256,7 @@ find_unreachable(struct inquiry *q, const struct ctl_proxy *proxies, size_t n,
     for (size_t i = 0; i < nfound; i++)
         words[found[i] - c->hosts].unreachable = true;
     for (size_t i = 0; i < c->nhosts; i++)
-        if (q->gone.any && (words[i].unreachable || q->off[i]))
+        if (q->gone.any && (words[i].unreachable || q->off_ms[i]))
             q->hosts[q->gone.nhosts++] = &c->hosts[i];
 }
 
@@ -257,6 +289,7 @@ ask_others(struct inquiry *q)
     if (q->gone.any)
         q->gone.nhosts = 0;
     n = ask_proxies(q, proxies);
+    q->rounds++;
     for (size_t i = 0; i < c->nhosts; i++)
         words[i] = (struct gone_word){.peer = &c->hosts[i],
                                       .proxy_after_s = after_s,
@@ -273,10 +306,8 @@ ask_others(struct inquiry *q)
     }
     find_unreachable(q, proxies, n, words);
     lines = judge_answers(q, words);
-    q->fencing = ctl_fence(&q->fence, &q->gone, words, asked_ms, lines);
+    q->outlook = ctl_fence(&q->fence, &q->gone, words, asked_ms, lines);
     ctl_blocked_lift(c, lines);
-    if (q->ctl->strict)
-        gone_insist(lines);
     for (size_t i = 0; i < n; i++) {
         gone_answer_destroy(answers[i]);
         json_decref(proxies[i].answer);
@@ -400,6 +431,21 @@ follow(const struct inquiry *q, const json_t *before, json_t *lines)
     fflush(stdout);
 }
 
+/* libvirt and Pacemaker show no output before the command has failed. */
+static void
+log_wait(struct inquiry *q, const json_t *lines)
+{
+    JSON_EACH(line, lines) {
+        if (q->logged || field_true(line, "clear") || field_true(line, "stale"))
+            continue;
+        syslog(LOG_DAEMON | LOG_WARNING,
+               "a start waits for peer %s, lun %s: %s; %s",
+               field_text(line, "peer"), field_text(line, "lun"),
+               field_text(line, "reason"), field_text(line, "advice"));
+        q->logged = true;
+    }
+}
+
 /* ---- the command --------------------------------------------------------- */
 
 /* hosts has room for all that were named.  Returns 0, or the exit status. */
@@ -411,8 +457,6 @@ understand(struct gone *g, const struct ctl *c,
     bool concerned = c->any;
 
     *g = (struct gone){c->config, hosts, .lun = c->lun, .any = c->any};
-    if (c->strict && c->force)
-        return ctl_fail(c, "--strict and --force exclude each other");
     for (int i = 0; i < c->nargs; i++) {
         const struct config_host *h = config_host(c->config, c->args[i]);
 
@@ -439,11 +483,26 @@ understand(struct gone *g, const struct ctl *c,
                   : ctl_fail(c, "%s: that host has no LUN", c->args[0]);
 }
 
+static uint64_t
+patience_ms(const struct inquiry *q, const json_t *lines)
+{
+    uint64_t least_ms = gone_stale(lines) ? FRESH_MS : 0;
+
+    if (q->outlook == CTL_FENCE_HOPELESS)
+        return 0;
+    if (q->outlook != CTL_FENCE_OPEN)
+        least_ms = FENCE_MS;
+    if (q->outlook == CTL_FENCE_QUIESCE && !q->ctl->wait_s)
+        least_ms = QUIESCE_MS;
+    return MAX(q->ctl->wait_s * (uint64_t)1000,
+               least_ms ? least_ms + q->power_took_ms : 0);
+}
+
 /* Asks until it is clear, or there is no time left. */
 static json_t *
 ask_in_time(struct inquiry *q)
 {
-    uint64_t end_ms = q->began_ms + q->ctl->wait_s * (uint64_t)1000, now_ms;
+    uint64_t now_ms;
     json_t *lines = NULL, *before = NULL;
     bool again, soon;
 
@@ -454,16 +513,14 @@ ask_in_time(struct inquiry *q)
         lines = ask_others(q);
         ctl_scrub(lines);
         now_ms = clock_ms();
-        again = !gone_clear(lines) &&
-                (now_ms < end_ms ||
-                 (q->fencing &&
-                  now_ms < q->began_ms + FENCE_MS + q->power_took_ms) ||
-                 (gone_stale(lines) &&
-                  now_ms < q->began_ms + FRESH_MS + q->power_took_ms));
+        again =
+            !gone_clear(lines) && now_ms < q->began_ms + patience_ms(q, lines);
         if (q->ctl->wait_s && now_ms >= q->began_ms + ALERT_MS)
             ctl_blocked_report(&q->gone, lines);
         if (again)
             follow(q, before, lines);
+        if (again && q->outlook == CTL_FENCE_OPEN)
+            log_wait(q, lines);
         soon = again && !before && q->gone.any && gone_stale(lines);
         if (soon)
             usleep(ASK_SOON_US);
@@ -507,8 +564,6 @@ ctl_gone(struct ctl *c)
     struct inquiry q = {.ctl = c, .began_ms = clock_ms()};
 
     q.fence.began_ms = q.began_ms;
-    /* This wait alone must not make the command fail. */
-    q.fence.start_s = MIN(GONE_START_S, MAX(c->wait_s, FENCE_MS / 1000.0) / 2);
     /* A mistake in detour-health's files must not keep every VM from starting. */
     c->config = config_last_complete(
         c->any ? config_load_text : config_load_health, c->config_file, stderr);

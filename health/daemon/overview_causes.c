@@ -69,7 +69,7 @@ cause_of_silence(const json_t *host)
         "text", "No response on any address.", "advice",
         json_sprintf("Check %s, its network and its services. If it is dead, "
                      "power it off. Before you restart its VMs by hand, run on "
-                     "their new host: detourctl gone %s --strict",
+                     "their new host: detourctl gone %s",
                      name, name));
 }
 

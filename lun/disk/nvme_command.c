@@ -9,6 +9,7 @@
 
 #define FLUSH                0x00
 #define RESERVATION_REGISTER 0x0D
+#define REGISTER_UNREGISTER  1
 #define REGISTER_REPLACE     2
 #define REGISTER_IGNORE_KEY  8
 #define RESERVATION_REPORT   0x0E
@@ -98,12 +99,13 @@ int
 nvme_command_register(int fd, uint32_t nsid, const struct pr_registration *r)
 {
     uint64_t keys[2] = {htole64(r->old_key), htole64(r->new_key)};
+    uint32_t action = r->new_key ? REGISTER_REPLACE : REGISTER_UNREGISTER;
     struct nvme_passthru_cmd c = {
         .opcode = RESERVATION_REGISTER,
         .nsid = nsid,
         .addr = (uintptr_t)keys,
         .data_len = sizeof keys,
-        .cdw10 = (r->old_key ? REGISTER_REPLACE : 0) |
+        .cdw10 = (r->old_key ? action : 0) |
                  (r->flags & PR_FL_IGNORE_KEY ? REGISTER_IGNORE_KEY : 0),
     };
 

@@ -43,7 +43,8 @@ int nvme_command_flush(int fd, uint32_t nsid);
 int nvme_command_report(int fd, uint32_t nsid, struct lun_keys *s);
 
 /* nvme_command_register - a Reservation Register as Linux makes it of r, but
- * without asking the target to keep it through a power loss.
+ * without asking the target to keep it through a power loss.  A new key of 0
+ * unregisters.
  *
  * errors:  as nvme_command_run
  * source:  NVMe Base Specification 2.0, 7.3

@@ -358,7 +358,11 @@ int
 pr_block_replace(int fd, uint64_t key, uint64_t by)
 {
     struct pr_registration out = {.old_key = key, .new_key = by};
+    uint32_t nsid = by ? 0 : nvme_command_namespace(fd);
 
+    /* Linux would register 0 as a key: nvme_pr_register(). */
+    if (nsid)
+        return nvme_command_register(fd, nsid, &out);
     return send_register(fd, &out);
 }
 

@@ -235,7 +235,7 @@ look_locked(struct share *s, struct monitor_status *seen,
     s->latency_ms = monitor_reserve_ms(seen);
     share_left_tend_locked(s, &st);
     share_carried_save_locked(s, &st);
-    share_fence_tend_locked(s, &st);
+    share_fence_follow_locked(s, &st);
     if ((share_find_key_locked(s, &k, SHARE_CALM_KEY_MS) &&
          lacks_a_key(s, &k)) ||
         n.members > 0)
@@ -360,7 +360,7 @@ share_create(const struct config *c, const struct config_lun *l)
         return NULL;
     s->config = l;
     s->hosts = c;
-    s->left_ms = s->unable_ms = clock_ms();
+    s->left_ms = clock_ms();
     mark_path(s, mark);
     s->marked = access(mark, F_OK) == 0;
     pthread_mutex_init(&s->lock, NULL);

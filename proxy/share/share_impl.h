@@ -49,7 +49,6 @@ struct share {
     bool pathless;        /* likewise: no path works */
     unsigned latency_ms;  /* likewise: of a reservation command */
     uint64_t key, key_ms; /* of this host, on the LUN since then; 0: none */
-    uint64_t unable_ms;   /* it has refused requests for fences since; or 0 */
     bool marked;          /* the file of share_mark_locked exists */
     bool register_done;
     int register_error;
@@ -59,6 +58,12 @@ struct share {
     struct share_fence requested[SHARE_FENCES];
     struct share_fence *fencing; /* the one of them that runs, or NULL */
     uint64_t unfinished_ms[LUN_MEMBERS_MAX]; /* share_fence_host, by member */
+    uint64_t
+        alive_real_ms[LUN_MEMBERS_MAX]; /* share_fence_note_life, likewise */
+    struct {
+        uint32_t epoch;
+        uint64_t seen_ms;
+    } last_keys[LUN_MEMBERS_MAX];            /* on NVMe, likewise */
     char blocked[CONFIG_NAME_MAX + 1];       /* share_note_start */
     uint64_t blocked_ms;                     /* when that was reported */
     struct {
@@ -86,8 +91,8 @@ void share_carried_init(struct share *s);
 void share_carried_follow_locked(struct share *s);
 void share_carried_save_locked(struct share *s, const struct lun_status *st);
 
-/* share_fence_tend_locked - for the keeper: note since when it refuses to fence. */
-void share_fence_tend_locked(struct share *s, const struct lun_status *st);
+/* share_fence_follow_locked - for the keeper: note the members' keys. */
+void share_fence_follow_locked(struct share *s, const struct lun_status *st);
 
 /* share_mark_locked - keep a file in rundir for as long as writes of sessions
  * may land.  A successor that finds it fences the host's key. */

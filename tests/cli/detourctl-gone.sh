@@ -60,7 +60,6 @@ ends "which fence_detour reads from the JSON" 2 '"error": "self"' '' h1 --json
 ends "an unknown LUN" 2 '^$' 'gone: vm9: no such LUN' h2 --lun vm9
 ends "no time" 2 '^$' '--wait needs a time such as .* not soon' h2 --wait soon
 ends "a wait of nothing" 2 '^$' '--wait needs a time' h2 --wait 0
-ends "an override that is to fail" 2 '^$' 'exclude each other' h2 --strict --force
 ends "a client" 2 '^$' '--client does not apply to gone' h2 --client a
 ends "a run directory" 2 '^$' '--rundir does not apply to gone' h2 --rundir /
 ends "a time that is redirect's" 2 '^$' '--for does not apply to gone' \
@@ -101,9 +100,16 @@ ends "nothing" 0 '^peer h1, lun vm1: clear
 all clear: no other host holds writes of h2$' '^$' h2
 LUN_KEYS='fence = pr' host h1 ''
 echo '{"unable": "it is drained"}' >"$dir/h1/proxy/reply.json"
-ends "a fence that no proxy accepts is no evidence" 0 \
-    'clear, but h1 cannot fence it.*not confirmed: [^:]*$' '^$' h2 --lun vm1
-ends "and fails with --strict" 1 'not clear: h1 cannot fence it' '^$' h2 --lun vm1 --strict
+ends "a fence that no proxy accepts is no evidence" 1 \
+    'not clear: h1 cannot fence it.*gone --any --force' '^$' h2 --lun vm1
+ends "--strict names that default" 1 'not clear: h1 cannot fence it' '^$' h2 --lun vm1 --strict
+has_quiesce() { sed -i "s/\"idle_s\": 1,/& \"quiesce_ms\": $1,/" "$dir/h1/proxy/status.json"; }
+has_quiesce 3000
+began=$SECONDS
+ends "on NVMe, the quiesce time replaces it" 0 'peer h2, lun vm1: clear: it is powered off' '^$' h2 --lun vm1
+check "once that has passed" test $((SECONDS - began)) -ge 3
+ends "but not for a host that is only silent" 1 'peer h2, lun vm1: not clear' '' --any --wait 6s
+has
 host h1 ''
 gone h2 --json
 check "as JSON" jq -e '. == {hosts: ["h2"], alive: [], clear: true, lines: [
@@ -178,7 +184,6 @@ start_wait
 ends "--force overrides a peer, and says so" 0 \
     'clear, but only by --force: 2 writes of h2.*
 not confirmed: ' '^$' h2 --force
-ends "--strict accepts no warning" 1 'not clear: only by --force' '^$' h2 --strict
 wait $waiter
 is "also for a command that waits" $? 0
 touch -c -d '11 minutes ago' "$dir"/h1/run/*.forced

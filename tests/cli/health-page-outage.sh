@@ -141,7 +141,7 @@ shows "its incident is no longer said to go on" 1000 "$(incident_has 'lasted at 
 
 # ---- a refresh does not disturb ------------------------------------------------
 
-command='detourctl gone h3 --strict'
+command='detourctl gone h3'
 selected="getSelection().toString().trim() == '$command'"
 browse value 'scrollTo(0, 0)' >/dev/null
 select_command "$command"

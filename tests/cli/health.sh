@@ -346,7 +346,7 @@ PEER_STATE='not ready' plugin h1 vm1 a local
 says h1 plugin-vm1-a "$(jq '.peers[0].links = []' "$dir/h1/plugin-vm1-a/status.json")"
 in_time "otherwise it is unreachable" "$PATIENCE_MS" h1 /cluster '.hosts[1].unreachable'
 ctl cluster
-check "detourctl cluster names the next step" grep -q 'detourctl gone h2 --strict$' "$dir/body"
+check "detourctl cluster names the next step" grep -q 'detourctl gone h2$' "$dir/body"
 plugin h1 vm1 a local
 in_time "this does not change this host" "$PATIENCE_MS" h1 /health '.status == "pass"'
 

@@ -183,13 +183,11 @@ one_path() {
 starts() {
     local model=gone rule
 
-    for rule in GONE_FENCE NEW_HOST HEARD IN_DOUBT CLOSE CARRIED; do
+    for rule in GONE_FENCE NEW_KEY IN_DOUBT CLOSE; do
         needs gone '' "$rule" 0
     done
-    needs gone '' SPARE 0 "a series of fences"
     needs gone '' SPACED 0 "a series of fences"
     needs gone -DLEASE LEFT_BEHIND 0
-    fails unheard "gone: the local writes of a silent host that dies after its fence are missed" -DUNHEARD
 }
 
 # The searches with all rules: NAME|MODEL|DEFINES|TEXT

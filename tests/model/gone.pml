@@ -5,8 +5,7 @@
  * and alive.  Other VMs start at any time, and their fences are remembered.
  *
  * With LEASE the VM starts without a question, once the proxy's timer has run
- * out (proxy/share/share_left.c).  H may fall silent before it dies.  Its own writes
- * can then outlast a start, as with plain multipath, and UNHEARD shows that. */
+ * out (proxy/share/share_left.c).  */
 
 #define H 0
 #define X 1
@@ -18,41 +17,24 @@ bool in_array[2];  /* a write of the VM, under that host's key */
 bool queued;       /* one in X's proxy, which may be frozen */
 bool session;      /* the one that queued it is still valid */
 bool unfinished;   /* another fence took H's key, and its abort waits */
-bool covered[2];   /* by the last fence */
-bool heard;        /* H, since then */
+bool fenced[2];    /* by the last start that did so */
 bool news = true;  /* a fault since then, or the pause between fences is over */
-bool was_off;      /* H, at that fence, by the power switch */
-bool unheard;      /* H has been silent while it lived */
 
-#ifdef NO_RULE_NEW_HOST
-#define COVERS (covered[H] || covered[X])
+#ifdef NO_RULE_NEW_KEY
+#define LACKS(host) (silent[host] && key[host] && !fenced[host])
 #else
-#define COVERS ((covered[H] || !silent[H]) && (covered[X] || !silent[X]))
-#endif
-#ifdef NO_RULE_HEARD
-#define RETURNED false
-#else
-#define RETURNED (heard && silent[H])
+#define LACKS(host) (silent[host] && key[host])
 #endif
 #ifdef NO_RULE_IN_DOUBT
 #define DOUBT false
 #else
 #define DOUBT (unfinished && silent[H])
 #endif
-#ifdef NO_RULE_SPARE
-#define DUE true
-#else
-#define DUE (!COVERS || RETURNED || DOUBT)
-#endif
-#ifdef NO_RULE_CARRIED
-#define CARRIED false
-#else
-#define CARRIED (silent[H] && silent[X] && key[X] && !was_off)
-#endif
+#define DUE (LACKS(H) || LACKS(X) || DOUBT)
 #ifdef NO_RULE_SPACED
 #define WAITS false
 #else
-#define WAITS (CARRIED && !DUE && !news)
+#define WAITS (DUE && !news)
 #endif
 #define X_HOLDS (in_array[X] || (queued && session))
 
@@ -69,13 +51,12 @@ inline start()
 {
     if
 #ifndef NO_RULE_GONE_FENCE
-    :: (silent[H] || silent[X]) && (DUE || CARRIED) ->
+    :: DUE ->
        assert(news); /* no series of fences */
        if :: silent[H] -> fence(H); unfinished = false :: else fi;
        if :: silent[X] -> fence(X) :: else fi;
-       covered[H] = silent[H]; covered[X] = silent[X];
-       if :: was_off = !alive :: was_off = false fi;
-       heard = false; news = false
+       fenced[H] = silent[H]; fenced[X] = silent[X];
+       news = false
 #endif
     :: else
     fi
@@ -96,13 +77,9 @@ end:
     :: atomic { key[H] -> key[H] = false; unfinished = true; news = true }
     :: atomic { !silent[X] -> silent[X] = true; news = true }
     :: atomic { alive -> alive = false; silent[H] = true; news = true }
-    :: atomic { !alive -> alive = true; silent[H] = false; heard = true }
+    :: atomic { !alive -> alive = true; silent[H] = false }
     :: news = true
-#ifdef UNHEARD
     :: atomic { !silent[H] -> silent[H] = true; news = true }
-#else
-    :: atomic { !silent[H] -> silent[H] = true; news = true; unheard = true }
-#endif
 #ifdef LEASE
     :: atomic { !alive ->
 #ifndef NO_RULE_LEFT_BEHIND
@@ -113,7 +90,7 @@ end:
     :: atomic { alive && !WAITS -> start() }
     /* A proxy that answers is waited for. */
     :: atomic { !alive && !WAITS && (silent[X] || !X_HOLDS) ->
-           start(); assert((!in_array[H] || unheard) && !X_HOLDS) }
+           start(); assert(!in_array[H] && !X_HOLDS) }
 #endif
     od
 }

@@ -182,7 +182,7 @@ strike(const struct fault *f, struct host *h)
         detourctl(h, "drill --yes " LUN_NAME);
         break;
     case START_VM:
-        detourctl(h, "gone --any --wait 30s");
+        vm_may_start(h, "--any", 30);
         break;
     case MIGRATE:
         vm_migrate(h, NEVER);

@@ -175,6 +175,8 @@ report(const struct result *r)
     printf(" reconnects=%u alarms=%u", r->reconnects, r->alarms);
     printf(" spared_wait=%.2f spared_failovers=%u aborted=%u",
            seconds(r->spared_wait), r->spared_failovers, r->most_aborted);
+    printf(" start=%.2f refused=%u", seconds(r->longest_start),
+           r->refused_starts);
     printf(" linux_resets=%u stale=%d control_stale=%d", r->linux_resets,
            r->stale[DETOUR], r->stale[CONTROL]);
     printf(" pr_out=%u pr_in=%u commands=%u requests=%u seconds=%.0f",

@@ -3,8 +3,6 @@
 #include "tests/sim/judge/judge.h"
 #include "tests/sim/vm.h"
 
-#define ROUND (2 * SECOND) /* of the questions of gone */
-
 static void
 restart(const struct vm *old, struct host *h, enum fault_kind cause)
 {
@@ -14,21 +12,15 @@ restart(const struct vm *old, struct host *h, enum fault_kind cause)
              h->plugins + (old->plugin - old->plugin->host->plugins));
 }
 
-/* With the dead host back, gone --any may see only one unreachable host.
- * A killed proxy's successors exit for as long as its writes hang. */
-static void
-note_absent_proxies(unsigned lun)
+bool
+vm_may_start(struct host *h, const char *about, unsigned wait_s)
 {
-    uint64_t kinds = site.fence == FENCE_DRAIN ? PROXY_FAULTS | NETWORK_FAULTS
-                                               : PROXY_FAULTS;
+    uint64_t began = now;
+    int status = detourctl(h, "gone %s --wait %us", about, wait_s);
 
-    EACH_HOST(h) {
-        bool cannot_start = h->proxy.exited > MAX(h->booted, now - ROUND) &&
-                            story_count(BIT(KILL_PROXY), h->bit, h->booted);
-
-        if (cannot_start || story_count(kinds, h->bit, now - ROUND))
-            judge_note(h, lun, RAN_WITHOUT_PROXY);
-    }
+    result->longest_start = MAX(result->longest_start, now - began);
+    result->refused_starts += status > 0;
+    return status == 0;
 }
 
 static void *
@@ -43,10 +35,7 @@ recover(void *vm)
                                    : dice(one_in(3) ? 6 * SECOND : SECOND));
         h = host_other_than(dead);
     } while (v->fate != LEASE &&
-             detourctl(h, "gone %s --wait 60s",
-                       v->fate == DEATH ? dead->name : "--any") != 0);
-    if (dead->on && v->fate == VANISH)
-        note_absent_proxies(v->volume->lun);
+             !vm_may_start(h, v->fate == DEATH ? dead->name : "--any", 60));
     restart(v, h, v->fate);
     return NULL;
 }

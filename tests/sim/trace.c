@@ -84,8 +84,6 @@ take_output(void *cookie UNUSED, const char *text, size_t size)
     for (const char *end, *at = text; at < text + size; at = end + 1) {
         end = memchr(at, '\n', (size_t)(text + size - at)) ?: text + size;
         judge_advice(at, (size_t)(end - at));
-        if (!current->quiet)
-            judge_output(at, (size_t)(end - at));
         if (!current->quiet || trace_level > 1)
             trace_print("| %.*s", (int)(end - at), at);
     }

@@ -76,6 +76,9 @@ uint64_t vm_slow_time(const struct stamp *s);
 
 /* ---- manager.c ---- */
 
+/* vm_may_start - run detourctl gone on h, for a host's name or "--any". */
+bool vm_may_start(struct host *h, const char *about, unsigned wait_s);
+
 /* vm_lose_host - restart the VMs of a host that has lost power. */
 void vm_lose_host(struct host *h, enum fault_kind how);
 

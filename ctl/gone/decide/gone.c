@@ -45,10 +45,6 @@
 /* A host that has rebooted gets this long to fence its old keys itself. */
 #define OWN_FENCE_S 30
 
-#define STRICT_ADVICE                                                          \
-    "remove that cause; if only the array may hold writes, wait for its "      \
-    "command timeout and run this without --strict"
-
 enum advice {
     NO_ADVICE,
     WAIT_OR_OFF,
@@ -121,13 +117,11 @@ gone_concerns(const struct gone *g, const struct config_lun *l)
                   : concerns_but(g, l, NULL);
 }
 
-/* Is this member of the LUN to be asked about it? */
+/* Is this member to be asked about a LUN that is concerned? */
 static bool
 asks_about(const struct gone *g, const struct config_lun *l,
            const struct config_host *h, bool alive)
 {
-    if (!gone_concerns(g, l))
-        return false;
     if (g->any)
         return !gone_is(g, h) || concerns_but(g, l, h);
     return alive || (!gone_is(g, h) && concerns_but(g, l, h));
@@ -138,6 +132,7 @@ gone_asks(const struct gone *g, const struct config_host *h, bool alive)
 {
     for (size_t i = 0; i < g->config->nluns; i++)
         if (config_lun_has(&g->config->luns[i], h) &&
+            gone_concerns(g, &g->config->luns[i]) &&
             asks_about(g, &g->config->luns[i], h, alive))
             return true;
     return false;
@@ -307,7 +302,6 @@ judge_known(const struct gone *g, const struct gone_word *w, const char *lun)
 struct testimony {
     bool carried;
     bool unfenced; /* no plugin has ended those writes yet */
-    double age_s;  /* of the last boot */
 };
 
 static struct testimony
@@ -317,14 +311,13 @@ testimony_about(const struct gone *g, const struct gone_word *words,
     struct testimony t = {0};
 
     for (size_t i = 0; i < g->config->nhosts; i++) {
-        const struct gone_share *share = gone_answer_share(words[i].proxy, lun);
-        enum gone_carrier carrier = gone_share_carrier(share, peer->name);
+        const struct gone_answer *a = words[i].proxy;
+        enum gone_carrier carrier;
 
-        if (carrier == GONE_CARRIED_NOTHING)
+        if (!a || !a->names_carriers)
             continue;
-        if (!t.carried || share->carriers_age_s < t.age_s)
-            t.age_s = share->carriers_age_s;
-        t.carried = true;
+        carrier = gone_share_carrier(gone_answer_share(a, lun), peer->name);
+        t.carried |= carrier != GONE_CARRIED_NOTHING;
         t.unfenced |= carrier == GONE_CARRIED_UNFENCED;
     }
     return t;
@@ -371,6 +364,28 @@ has_doubt(const struct gone_share *share, const json_t *line,
     return true;
 }
 
+static bool
+all_others_answer(const struct gone *g, const struct gone_word *words,
+                  const struct config_lun *l, const struct config_host *but)
+{
+    for (size_t i = 0; i < l->nhosts; i++) {
+        const struct config_host *h = l->hosts[i];
+
+        if (h != but && h != g->config->self &&
+            !words[h - g->config->hosts].proxy)
+            return false;
+    }
+    return true;
+}
+
+static enum gone_cause
+cause_of_silence(const struct gone_word *w)
+{
+    if (w->timed_out || w->off)
+        return GONE_SILENT;
+    return w->unreachable || w->port_closed ? GONE_REFUSES : GONE_UNVERIFIED;
+}
+
 bool
 gone_target_of(const struct gone *g, const struct gone_word *words, size_t host,
                const struct config_lun *l, const json_t *line,
@@ -387,31 +402,27 @@ gone_target_of(const struct gone *g, const struct gone_word *words, size_t host,
         .blocks =
             line && !field_true(line, "clear") && !field_true(line, "stale"),
         .off = w->off,
-        .port_closed = w->port_closed,
+        .off_s = w->off ? w->off_s : 0,
     };
     if (w->proxy) {
         if (!share || *share->defect)
             return false;
         t->carrier = is_overdue(share);
-        t->dated = true;
         t->idle_s = share->idle_s;
         return is_stuck(share, t->blocks) ||
                ((other_died || said.carried) && has_doubt(share, line, t));
     }
     t->carrier = other_died || said.unfenced;
-    t->dated = said.unfenced && !other_died;
-    t->idle_s = said.age_s;
     if (!g->any && gone_is(g, w->peer) && (!w->alive || !line)) {
         t->cause = GONE_OFF;
+        t->off_s = w->proxy_after_s;
         return true;
     }
-    if (g->any && w->port_closed && !w->unreachable && !w->off && !t->blocks) {
-        t->cause = GONE_UNVERIFIED;
-        return true;
-    }
-    t->cause = w->timed_out || w->off ? GONE_SILENT : GONE_REFUSES;
-    return w->off || (w->unreachable &&
-                      (t->blocks || (g->any && w->peer != g->config->self)));
+    t->cause = cause_of_silence(w);
+    t->sole = all_others_answer(g, words, l, w->peer);
+    for (size_t i = 0; !g->any && !gone_is(g, w->peer) && i < g->nhosts; i++)
+        t->carries_for += config_lun_has(l, g->hosts[i]);
+    return w->off || t->blocks || (g->any && w->peer != g->config->self);
 }
 
 /* ---- all of them --------------------------------------------------------- */
@@ -458,12 +469,13 @@ gone_lines(const struct gone *g, const struct gone_word *words)
     for (size_t i = 0; lines && i < g->config->nluns; i++) {
         const struct config_lun *l = &g->config->luns[i];
 
+        if (!gone_concerns(g, l))
+            continue;
         for (size_t j = 0; j < l->nhosts; j++) {
             const struct config_host *peer = l->hosts[j];
             const struct gone_word *w = &words[peer - g->config->hosts];
             struct finding f;
-            bool silent_carrier = gone_concerns(g, l) &&
-                                  is_silent_carrier(g, words, peer, l->name);
+            bool silent_carrier = is_silent_carrier(g, words, peer, l->name);
 
             if (!silent_carrier && !asks_about(g, l, peer, w->alive))
                 continue;
@@ -505,19 +517,6 @@ gone_has_evidence(const json_t *lines)
         if (field_has(line, "warning"))
             return false;
     return gone_clear(lines);
-}
-
-void
-gone_insist(json_t *lines)
-{
-    JSON_EACH(line, lines) {
-        if (!field_has(line, "warning"))
-            continue;
-        json_object_set(line, "reason", json_object_get(line, "warning"));
-        json_object_set_new(line, "advice", json_string(STRICT_ADVICE));
-        json_object_set_new(line, "clear", json_false());
-        json_object_del(line, "warning");
-    }
 }
 
 bool

@@ -34,6 +34,7 @@ struct gone_word {
      * It never makes a peer clear. */
     const struct gone_answer *relayed;
     bool off;             /* so it was since the beginning, and kept nothing */
+    double off_s;         /* since the first report of that */
     bool alive;           /* said to be off, and was heard */
     bool unreachable;     /* ctl_unreachable.h */
     bool timed_out;       /* its proxy, at every address */
@@ -92,10 +93,8 @@ bool gone_target_of(const struct gone *g, const struct gone_word *words,
 /* gone_clear - is every line clear?  Also when there is none. */
 bool gone_clear(const json_t *lines);
 
-/* gone_has_evidence - is every line clear, and none only with a "warning"?
- * gone_insist - make the lines with a warning not clear. */
+/* gone_has_evidence - is every line clear, and none only by --force? */
 bool gone_has_evidence(const json_t *lines);
-void gone_insist(json_t *lines);
 
 /* gone_stale - is any line stale? */
 bool gone_stale(const json_t *lines);

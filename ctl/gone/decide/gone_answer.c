@@ -108,7 +108,6 @@ read_carried(struct reader *r, const json_t *o, struct gone_share *s)
     if (carriers) {
         s->carriers = json_object_get(carriers, "unfenced");
         require(r, json_is_object(s->carriers), "carriers");
-        s->carriers_age_s = read_number(r, carriers, "age_s");
     }
 }
 
@@ -125,11 +124,13 @@ read_share(const json_t *o, struct gone_share *s)
     s->unfenced = read_flag(&r, o, "unfenced");
     s->register_failed = read_flag(&r, o, "register_failed");
     s->idle_s = read_number(&r, o, "idle_s");
+    s->quiesce_s = read_optional(&r, o, "quiesce_ms", 0) / 1000;
     s->opened = !json_is_null(status);
     if (s->opened)
         s->orphans = read_number(&r, status, "orphans");
     s->id = field_text(status, "id");
     s->array = report_read_array(json_object_get(status, "array"));
+    s->absent = json_object_get(o, "absent");
     read_sessions(&r, json_object_get(o, "sessions"), s);
     read_carried(&r, o, s);
     if (field_true(o, "refused"))
@@ -137,6 +138,18 @@ read_share(const json_t *o, struct gone_share *s)
     else if (r.bad)
         snprintf(s->defect, sizeof s->defect,
                  "its proxy's answer has no valid \"%s\"", r.bad);
+}
+
+static int
+compare_name(const void *lun, const void *share)
+{
+    return strcmp(lun, ((const struct gone_share *)share)->lun);
+}
+
+static int
+by_name(const void *a, const void *b)
+{
+    return compare_name(((const struct gone_share *)a)->lun, b);
 }
 
 struct gone_answer *
@@ -154,13 +167,14 @@ gone_answer_parse(json_t *json)
     if (!a)
         return nullptr;
     a->json = json_incref(json);
-    a->uptime_s = field_number(json, "uptime_s", 0);
     JSON_EACH(one, luns) {
         struct gone_share *s = &a->shares[a->nshares++];
 
         s->lun = field_text(one, "lun");
         read_share(one, s);
+        a->names_carriers |= s->carriers != nullptr;
     }
+    qsort(a->shares, a->nshares, sizeof a->shares[0], by_name);
     return a;
 }
 
@@ -192,10 +206,16 @@ gone_answer_relayed(const json_t *status, const struct config *c,
 const struct gone_share *
 gone_answer_share(const struct gone_answer *a, const char *lun)
 {
-    for (size_t i = 0; a && i < a->nshares; i++)
-        if (strcmp(a->shares[i].lun, lun) == 0)
-            return &a->shares[i];
-    return nullptr;
+    if (!a)
+        return nullptr;
+    return bsearch(lun, a->shares, a->nshares, sizeof a->shares[0],
+                   compare_name);
+}
+
+bool
+gone_share_lacks(const struct gone_share *s, const char *host)
+{
+    return s && field_true(s->absent, host);
 }
 
 enum gone_carrier
@@ -218,6 +238,8 @@ read_host(struct reader *r, const json_t *o, struct gone_report_host *h)
     h->fenced = read_flag(r, o, "fenced");
     h->off = field_true(o, "off");
     h->aborted = read_optional(r, o, "aborted", 0);
+    h->lost = read_optional(r, o, "lost", 0);
+    h->alive_s = read_optional(r, o, "alive_s", INFINITY);
     h->heard_s = read_optional(r, o, "heard_s", INFINITY);
     h->unfinished_s = read_optional(r, o, "unfinished_s", INFINITY);
 }
@@ -242,25 +264,28 @@ struct gone_report *
 gone_report_parse(json_t *json, size_t ntargets)
 {
     const json_t *hosts = json_object_get(json, "hosts");
+    const json_t *abort = json_object_get(json, "abort");
+    const json_t *job = abort ? abort : json;
     struct gone_report *report = calloc(1, sizeof *report);
     struct reader r = {};
 
     if (!report)
         return nullptr;
     report->knows_targets = hosts != nullptr;
-    if (!hosts || is_present(json, "unable"))
+    report->unreserved = abort != nullptr;
+    report->no_fences = field_true(json, "no_fences");
+    if (!hosts || is_present(job, "unable"))
         field_print(report->unable, sizeof report->unable, "%s",
                     read_word(&r, json, "unable"));
-    report->unable_s = read_optional(&r, json, "unable_s", INFINITY);
     if (hosts) {
         field_print(report->id, sizeof report->id, "%s",
                     read_text(&r, json, "id"));
-        report->ready = read_flag(&r, json, "ready");
+        report->ready = read_flag(&r, job, "ready");
         require(&r, json_array_size(hosts) == ntargets, "hosts");
         for (size_t i = 0; i < ntargets; i++)
             read_host(&r, json_array_get(hosts, i), &report->hosts[i]);
-        if (is_present(json, "fence"))
-            read_fence(&r, json_object_get(json, "fence"), report);
+        if (is_present(job, "fence"))
+            read_fence(&r, json_object_get(job, "fence"), report);
     }
     if (!r.bad)
         return report;

@@ -39,17 +39,18 @@ struct gone_share {
     double doubt_epoch, doubt_age_s;
     /* Peers that carried its host's writes before a boot: gone_share_carrier. */
     const json_t *carriers;
-    double carriers_age_s;
+    double quiesce_s; /* NVMe: a lost host's writes end by then; or 0 */
     /* Only in /status; otherwise empty. */
     const char *id;
     struct lun_array array;
+    const json_t *absent; /* gone_share_lacks */
 };
 
 struct gone_answer {
     json_t *json;    /* owns the texts */
-    double uptime_s; /* only in /status; otherwise 0 */
+    bool names_carriers; /* for any LUN */
     size_t nshares;
-    struct gone_share shares[];
+    struct gone_share shares[]; /* sorted by name */
 };
 
 /* gone_answer_parse - a proxy's /status, or an answer of ctl_proxies.h.
@@ -71,6 +72,10 @@ gone_answer_relayed(const json_t *status, const struct config *c,
 /* gone_answer_share - nullptr if a is, or if the proxy does not know the LUN. */
 const struct gone_share *gone_answer_share(const struct gone_answer *a,
                                            const char *lun);
+
+/* gone_share_lacks - has host left the LUN, as far as the proxy knows?  That is a
+ * hint, and no evidence.  s may be nullptr. */
+bool gone_share_lacks(const struct gone_share *s, const char *host);
 
 enum gone_carrier {
     GONE_CARRIED_NOTHING,
@@ -96,13 +101,14 @@ enum gone_fence_state {
 struct gone_report {
     char id[128];     /* the LUN's identity; "": not known */
     char unable[200]; /* why it will not fence; "": it will */
-    double unable_s;
     bool ready;
+    bool unreserved;    /* it can only abort; ready and fence are about that */
+    bool no_fences;     /* the LUN is never reserved */
     bool knows_targets; /* otherwise it is unable, and reports nothing else */
     struct gone_report_host {
         bool key, fenced, off;
-        double aborted; /* an epoch; 0: none */
-        double heard_s, unfinished_s;
+        double aborted, lost; /* epochs; 0: none */
+        double heard_s, alive_s, unfinished_s;
     } hosts[LUN_MEMBERS_MAX];
     enum gone_fence_state fence; /* the last one of these hosts */
     double fence_age_s, repeats;

@@ -16,8 +16,9 @@ struct facts {
     bool key, fenced;
     bool was_off;    /* at the last fence */
     bool heard_here; /* lately, by the proxy of this host */
-    double heard_s, unfinished_s;
+    double heard_s, alive_s, unfinished_s;
     double aborted; /* the last epoch whose abort has completed */
+    double lost;    /* on NVMe, the last one that has recently vanished */
 };
 
 static const struct gone_report *
@@ -57,7 +58,8 @@ last_fence(const struct gone_view *v)
 static struct facts
 facts_of(const struct gone_view *v, size_t fencer, size_t target)
 {
-    struct facts f = {.heard_s = NEVER_S, .unfinished_s = NEVER_S};
+    struct facts f = {
+        .heard_s = NEVER_S, .alive_s = NEVER_S, .unfinished_s = NEVER_S};
 
     for (size_t i = 0; i < LUN_MEMBERS_MAX; i++) {
         const struct gone_report *answer = answer_of(v, i);
@@ -70,6 +72,8 @@ facts_of(const struct gone_view *v, size_t fencer, size_t target)
         f.was_off |= h->off && answer == last_fence(v);
         f.heard_here |= i == v->self && h->heard_s < v->quiet_s;
         f.aborted = MAX(f.aborted, h->aborted);
+        f.lost = MAX(f.lost, h->lost);
+        f.alive_s = MIN(f.alive_s, h->alive_s);
         f.fenced |= h->fenced;
         f.heard_s = MIN(f.heard_s, h->heard_s);
         f.unfinished_s = MIN(f.unfinished_s, h->unfinished_s);
@@ -100,73 +104,164 @@ choose_fencer(const struct gone_view *v)
     return best;
 }
 
-enum need {
-    NEED_NONE,
-    NEED_UNCLEAR, /* it was heard a moment ago, and may be heard again */
-    NEED_FENCE,
-};
-
-/* One heartbeat after the question can be a dead host's last, which the network has
- * delayed.  It takes a later one, or the host's refusal of our connection. */
+/* It does not answer, and nobody has reported it as off. */
 static bool
-is_alive(const struct gone_view *v, const struct gone_target *t,
-         const struct facts *f)
+is_only_silent(const struct gone_target *t)
 {
-    if (t->port_closed)
-        return f->heard_s <= v->after_s;
-    return f->heard_s < t->first_heard_s;
+    return (t->cause == GONE_SILENT || t->cause == GONE_REFUSES) && !t->off;
 }
 
-static enum need
-unless_heard(const struct gone_view *v, const struct gone_target *t,
-             const struct facts *f)
-{
-    if (is_alive(v, t, f))
-        return NEED_NONE;
-    return f->heard_s < v->quiet_s ? NEED_UNCLEAR : NEED_FENCE;
-}
-
-/* Does the fence of fence_s ago fall short because of this target?  One that
- * has no key counts too, since it may have written through another target. */
-static enum need
-need_of(const struct gone_view *v, const struct gone_target *t,
-        const struct facts *f, double fence_s)
-{
-    /* Perhaps only its proxy is stopped, or only this host cannot reach it. */
-    bool may_be_well =
-        t->cause == GONE_REFUSES || (t->cause == GONE_SILENT && !f->heard_here);
-
-    if (may_be_well && !t->blocks && v->ntargets == 1 && isinf(fence_s))
-        return unless_heard(v, t, f);
-    if (isinf(fence_s) || (t->cause == GONE_OFF && f->key))
-        return NEED_FENCE;
-    if (t->cause == GONE_STUCK || t->dated)
-        return t->idle_s < fence_s ? NEED_FENCE : NEED_NONE;
-    return f->heard_s < fence_s ? unless_heard(v, t, f) : NEED_NONE;
-}
+/* ---- evidence without a new fence ---------------------------------------- */
 
 /* Is there a sign that writes have outlived the target's key? */
 static bool
 is_in_doubt(const struct gone_target *t, const struct facts *f, double fence_s)
 {
-    return f->unfinished_s < fence_s ||
-           (t->cause == GONE_STUCK && (t->blocks || t->epoch > 0) && !f->key &&
-            !f->fenced && t->idle_s < fence_s);
+    if (f->unfinished_s < fence_s)
+        return true;
+    if (f->key || f->fenced)
+        return false;
+    if (t->cause == GONE_STUCK)
+        return (t->blocks || t->epoch > 0) && t->idle_s < fence_s;
+    return f->lost > f->aborted;
 }
 
-/* May a target other than this one have died since the last fence? */
-static bool
-other_may_have_died(const struct gone_view *v, size_t fencer, size_t target)
+/* The named hosts that cannot have sent a write since the last fence. */
+static size_t
+count_off_ever_since(const struct gone_view *v, size_t fencer)
 {
+    size_t n = 0;
+
     for (size_t i = 0; i < v->ntargets; i++) {
         struct facts f = facts_of(v, fencer, i);
-        bool lives =
-            v->targets[i].cause == GONE_STUCK || f.heard_s <= v->after_s;
 
-        if (i != target && !lives && (!f.was_off || f.key))
+        n += v->targets[i].cause == GONE_OFF && f.was_off && !f.key;
+    }
+    return n;
+}
+
+static bool
+is_outdated(const struct gone_view *v, size_t fencer, size_t target)
+{
+    const struct gone_target *t = &v->targets[target];
+    struct facts f = facts_of(v, fencer, target);
+    double fence_s = fence_age_s(last_fence(v));
+
+    if (isinf(fence_s) || is_in_doubt(t, &f, fence_s))
+        return false;
+    if (t->cause == GONE_STUCK)
+        return t->idle_s >= fence_s;
+    return t->carries_for > 0 &&
+           count_off_ever_since(v, fencer) == t->carries_for;
+}
+
+static enum gone_step
+evidence_about(const struct gone_view *v, size_t fencer, size_t target)
+{
+    const struct gone_target *t = &v->targets[target];
+    struct facts f = facts_of(v, fencer, target);
+
+    if (t->epoch > 0 && f.aborted >= t->epoch)
+        return GONE_COVERED;
+    if (v->returned)
+        return GONE_NOTHING;
+    if (v->quiesce_s > 0 && t->off_s >= v->quiesce_s)
+        return GONE_QUIESCED;
+    if (is_only_silent(t) && t->sole && !t->blocks &&
+        (f.alive_s <= v->after_s ||
+         (f.heard_s <= v->after_s && !rule_kept(RULE_LIFE))) &&
+        !fence_is(answer_of(v, fencer), GONE_FENCE_RUNNING))
+        return GONE_LIVES;
+    return is_outdated(v, fencer, target) ? GONE_OUTDATED : GONE_NOTHING;
+}
+
+static bool
+find_cleared(const struct gone_view *v, struct gone_decision *d)
+{
+    for (d->cleared = 0; d->cleared < v->ntargets; d->cleared++) {
+        d->step = evidence_about(v, d->fencer, d->cleared);
+        if (d->step != GONE_NOTHING)
             return true;
     }
     return false;
+}
+
+/* ---- when to fence ------------------------------------------------------- */
+
+/* What speaks against a fence at this moment. */
+struct objections {
+    bool early;      /* a target may still answer, or prove that it lives */
+    bool unreserved; /* one may live, and the LUN has no reservation */
+    size_t keys;     /* targets with a key */
+    size_t silent;   /* those of them that are only silent */
+    size_t recent;   /* of those: heard within GONE_SWITCH_S */
+    size_t repeated; /* of those: they seem to have outlived the last fence */
+    double seen_s;   /* the shortest of the silent ones */
+};
+
+/* Its second heartbeat since the question would save the fence. */
+static bool
+may_prove_life(const struct gone_view *v, const struct gone_target *t,
+               const struct facts *f)
+{
+    /* Perhaps only its proxy is down, or only this host cannot reach it. */
+    bool may_be_well =
+        t->cause == GONE_REFUSES || !f->heard_here || f->heard_s <= v->after_s;
+
+    return may_be_well && t->sole && !t->blocks && f->heard_s < v->quiet_s &&
+           t->seen_s < 2 * v->quiet_s;
+}
+
+static bool
+is_early(const struct gone_view *v, const struct gone_target *t,
+         const struct facts *f)
+{
+    if (t->cause == GONE_OFF || t->off)
+        return false;
+    /* The proxy of a host that is heard may only be busy. */
+    if (t->cause == GONE_SILENT && f->heard_s <= v->after_s &&
+        t->seen_s < 2 * GONE_PATIENCE_S)
+        return true;
+    return t->seen_s < GONE_PATIENCE_S ||
+           (t->cause != GONE_STUCK && may_prove_life(v, t, f));
+}
+
+/* Will it take a new key before it writes again, whatever the LUN allows? */
+static bool
+has_lost_power(const struct gone_target *t)
+{
+    return t->cause == GONE_OFF || t->off ||
+           (t->cause == GONE_STUCK && !t->blocks && t->epoch == 0);
+}
+
+static struct objections
+find_objections(const struct gone_view *v, double fence_s,
+                struct gone_decision *d)
+{
+    struct objections o = {.seen_s = NEVER_S};
+
+    for (size_t i = 0; i < v->ntargets; i++) {
+        const struct gone_target *t = &v->targets[i];
+        struct facts f = facts_of(v, d->fencer, i);
+        bool doubt = is_in_doubt(t, &f, fence_s);
+
+        d->keyless |= doubt;
+        o.early |= doubt && !t->off && t->seen_s < GONE_PATIENCE_S;
+        o.unreserved |= d->unreserved && !has_lost_power(t) &&
+                        (f.key || doubt || t->cause == GONE_STUCK);
+        if (!f.key)
+            continue;
+        o.keys++;
+        o.early |= is_early(v, t, &f);
+        if (!is_only_silent(t))
+            continue;
+        o.silent++;
+        o.recent += f.heard_s < GONE_SWITCH_S;
+        /* One that was heard again and has gone quiet may have just died. */
+        o.repeated += f.heard_s > fence_s || f.heard_s < v->quiet_s;
+        o.seen_s = MIN(o.seen_s, t->seen_s);
+    }
+    return o;
 }
 
 static double
@@ -180,178 +275,62 @@ spacing_s(const struct gone_view *v)
            1000.0;
 }
 
-static bool
-is_only_silent(const struct gone_target *t)
-{
-    return (t->cause == GONE_SILENT || t->cause == GONE_REFUSES) && !t->off;
-}
-
-/* Is this host's own network the likelier cause? */
-static bool
-is_isolated(const struct gone_view *v)
-{
-    size_t silent = 0;
-
-    for (size_t i = 0; i < v->ntargets; i++)
-        silent += is_only_silent(&v->targets[i]);
-    return v->alone && silent > 1;
-}
-
-/* The step towards a fence, unless that could stall a host that is well. */
-static enum gone_step
-unless_costly(const struct gone_view *v, enum gone_step step,
-              struct gone_decision *d)
-{
-    for (size_t i = 0; i < v->ntargets && !v->cheap; i++) {
-        if (!is_only_silent(&v->targets[i]) || !facts_of(v, d->fencer, i).key)
-            continue;
-        d->spared = i;
-        if (!v->targets[i].blocks)
-            return GONE_SPARED;
-        if (is_isolated(v))
-            return GONE_ALONE;
-    }
-    return step;
-}
-
 static enum gone_step
 step_for_targets(const struct gone_view *v, double fence_s,
                  struct gone_decision *d)
 {
-    double patience_s = is_isolated(v) ? GONE_ALONE_S : GONE_PATIENCE_S;
-    enum need need = NEED_NONE;
-    bool keys = false, early = false, carried = false;
+    struct objections o = find_objections(v, fence_s, d);
+    bool isolated = v->alone && o.silent > 1;
 
-    for (size_t i = 0; i < v->ntargets; i++) {
-        const struct gone_target *t = &v->targets[i];
-        struct facts f = facts_of(v, d->fencer, i);
-        bool doubt = is_in_doubt(t, &f, fence_s);
-
-        if (t->cause == GONE_UNVERIFIED) {
-            d->spared = i;
-            return GONE_SPARED;
-        }
-        need = MAX(need, doubt ? NEED_FENCE : need_of(v, t, &f, fence_s));
-        early |= f.key && t->cause != GONE_OFF && t->seen_s < patience_s;
-        /* A host that is heard lives, and its proxy may only be busy. */
-        early |= t->cause == GONE_SILENT && f.heard_s <= v->after_s &&
-                 t->seen_s < 2 * GONE_PATIENCE_S;
-        early |= doubt && t->seen_s < GONE_PATIENCE_S;
-        keys |= f.key;
-        carried |= f.key && t->blocks && t->cause != GONE_STUCK &&
-                   other_may_have_died(v, d->fencer, i);
-        d->keyless |= doubt;
-    }
-    if (!keys && !d->keyless)
-        return GONE_ORDER; /* it costs one reading of the keys */
-    if (need == NEED_NONE && carried && fence_s < spacing_s(v))
+    if (o.early)
+        return GONE_WATCH;
+    if (o.unreserved)
+        return GONE_UNRESERVED;
+    if (isolated && (!v->cheap || o.recent > 0))
+        return GONE_ALONE;
+    if (isolated && o.seen_s < GONE_ALONE_S)
+        return GONE_WATCH;
+    if ((isolated || !v->cheap) && o.keys > 0 && o.repeated == o.keys &&
+        fence_s < spacing_s(v))
         return GONE_SPACED;
-    if (need == NEED_NONE && !carried)
-        return isinf(fence_s) ? GONE_NOTHING : GONE_FENCED;
-    return unless_costly(
-        v, need == NEED_UNCLEAR || early ? GONE_WATCH : GONE_ORDER, d);
+    return GONE_ORDER;
 }
 
-/* If its plugins are heard, the proxy either follows at once or was stopped. */
-static bool
-may_be_booting(const struct gone_view *v, size_t fencer, size_t target)
-{
-    struct facts f = facts_of(v, fencer, target);
-    double quiet_s = isinf(f.heard_s) ? v->uptime_s : f.heard_s;
-
-    return v->targets[target].port_closed && f.key && quiet_s < GONE_REBOOT_S &&
-           v->after_s < v->start_s &&
-           v->targets[target].runs_s < GONE_PATIENCE_S;
-}
-
-static bool
-find_covered(const struct gone_view *v, struct gone_decision *d)
-{
-    for (size_t i = 0; i < v->ntargets; i++) {
-        double epoch = v->targets[i].epoch;
-
-        if (epoch > 0 && facts_of(v, d->fencer, i).aborted >= epoch) {
-            d->spared = i;
-            return true;
-        }
-    }
-    return false;
-}
-
-/* A refusal matters only if the targets need a fence. */
+/* A refusal does not matter yet while a target may prove that it lives. */
 static void
-decide_refused(const struct gone_view *v, double fence_s,
-               struct gone_decision *d)
+decide_refused(const struct gone_view *v, struct gone_decision *d)
 {
     const struct gone_report *answer = answer_of(v, d->fencer);
+    const struct gone_target *t = &v->targets[0];
+    struct facts f = facts_of(v, d->fencer, 0);
 
-    d->step = step_for_targets(v, fence_s, d);
-    if (d->step == GONE_NOTHING || d->step == GONE_SPARED ||
-        d->step == GONE_FENCED)
+    if (is_only_silent(t) && may_prove_life(v, t, &f)) {
+        d->step = GONE_WATCH;
         return;
+    }
     d->step = GONE_FAILED;
     d->why = answer ? answer->unable : NULL;
     d->refused = true;
 }
 
-/* ---- without a fence ----------------------------------------------------- */
-
-/* Is there a proxy that might ever fence the targets? */
-static bool
-any_knows_targets(const struct gone_view *v)
-{
-    for (size_t i = 0; i < LUN_MEMBERS_MAX; i++)
-        if (answer_of(v, i) && answer_of(v, i)->knows_targets)
-            return true;
-    return false;
-}
-
-static bool
-refusal_may_pass(const struct gone_view *v)
-{
-    for (size_t i = 0; i < LUN_MEMBERS_MAX; i++)
-        if (answer_of(v, i) && answer_of(v, i)->unable_s < GONE_OWN_S)
-            return true;
-    return false;
-}
-
-/* The age of the target's last write.  It is not the command's own time, because
- * callers repeat short commands, on any host. */
-static double
-age_s(const struct gone_view *v, size_t fencer, size_t target)
-{
-    const struct gone_target *t = &v->targets[target];
-    struct facts f = facts_of(v, fencer, target);
-
-    if (t->dated)
-        return t->idle_s;
-    if (t->cause == GONE_STUCK || is_alive(v, t, &f))
-        return NEVER_S;
-    return isinf(f.heard_s) ? v->uptime_s : f.heard_s;
-}
-
-bool
-gone_fence_gives_up(const struct gone_view *v, const struct gone_decision *d,
-                    size_t target)
-{
-    const struct gone_target *t = &v->targets[target];
-    double bound_s = t->carrier ? GONE_CARRIER_S : GONE_OWN_S;
-
-    if (t->blocks)
-        return false;
-    if (v->after_s >= bound_s || !any_knows_targets(v))
-        return true;
-    if (d->refused && refusal_may_pass(v))
-        return false;
-    return age_s(v, d->fencer, target) >= bound_s;
-}
-
 /* ---- the step ------------------------------------------------------------ */
 
-bool
-gone_fence_has_heard(const struct gone_view *v, size_t target)
+static bool
+any_is_unverified(const struct gone_view *v)
 {
-    return facts_of(v, choose_fencer(v), target).heard_s <= v->after_s;
+    for (size_t i = 0; i < v->ntargets; i++)
+        if (v->targets[i].cause == GONE_UNVERIFIED)
+            return true;
+    return false;
+}
+
+static bool
+lun_has_no_fences(const struct gone_view *v)
+{
+    for (size_t i = 0; i < LUN_MEMBERS_MAX; i++)
+        if (answer_of(v, i) && answer_of(v, i)->no_fences)
+            return true;
+    return false;
 }
 
 struct gone_decision
@@ -363,30 +342,29 @@ gone_fence_decide(const struct gone_view *v)
     bool pending = fence_is(answer, GONE_FENCE_RUNNING) ||
                    fence_is(answer, GONE_FENCE_FAILED);
 
+    d.unreserved = answer && answer->unreserved;
     if (v->incomplete && v->incomplete_s < GONE_ANSWERS_S &&
         v->after_s < fence_s && !v->returned) {
         d.step = GONE_WATCH;
-    } else if (v->ntargets == 0 || (v->returned && !pending)) {
+    } else if (v->ntargets == 0 || (v->returned && !pending) ||
+               lun_has_no_fences(v)) {
         d.step = GONE_NOTHING;
     } else if (!v->returned &&
                (fence_s <= v->after_s || !rule_kept(RULE_GONE_FENCE))) {
         d.step = GONE_FENCED;
-    } else if (find_covered(v, &d)) {
-        d.step = GONE_COVERED;
+    } else if (find_cleared(v, &d)) {
+        return d;
+    } else if (!v->returned && any_is_unverified(v)) {
+        d.step = GONE_NO_TLS;
     } else if (fence_is(answer, GONE_FENCE_RUNNING)) {
         d.step = GONE_RUNNING;
     } else if (!v->returned && (!answer || *answer->unable)) {
-        decide_refused(v, fence_s, &d);
+        decide_refused(v, &d);
     } else if (fence_is(answer, GONE_FENCE_FAILED)) {
         d.step = GONE_FAILED;
         d.why = answer->fence_error;
     } else {
         d.step = step_for_targets(v, fence_s, &d);
-        if ((d.step == GONE_SPARED || d.step == GONE_NOTHING) &&
-            may_be_booting(v, d.fencer, d.spared)) {
-            d.step = GONE_STARTING;
-            d.plugins_run = gone_fence_has_heard(v, d.spared);
-        }
     }
     return d;
 }

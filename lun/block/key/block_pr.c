@@ -637,21 +637,6 @@ block_pr_await_abort(void *opaque, uint64_t victim, uint64_t seen_ms,
 /* ---- resetting --------------------------------------------------- */
 
 static int
-aborts_fully(const struct disk *disk, struct args *a)
-{
-    int partly = aborts_partly(disk, a->statedir);
-
-    return partly > 0 ? -EOPNOTSUPP : partly;
-}
-
-bool
-block_pr_needs_reset(struct block *b, uint64_t deadline_ms)
-{
-    return b->pr->warned_reset ||
-           ask(b, aborts_fully, 0, 0, deadline_ms) == -EOPNOTSUPP;
-}
-
-static int
 reset(const struct disk *disk, struct args *a)
 {
     const struct reset_order order = {

@@ -56,9 +56,6 @@ int block_pr_array(struct block *b, struct lun_array *array,
 
 int block_pr_reserve(struct block *b, uint64_t key, uint64_t deadline_ms);
 
-/* block_pr_needs_reset - is PREEMPT AND ABORT known to be incomplete here? */
-bool block_pr_needs_reset(struct block *b, uint64_t deadline_ms);
-
 /* block_pr_remove - PREEMPT without an abort. */
 int block_pr_remove(struct block *b, uint64_t own, uint64_t victim,
                     uint64_t deadline_ms);

@@ -233,20 +233,23 @@ key_machine_event(struct key_machine *m, const struct key_event *ev)
 /* ---- steps --------------------------------------------------------------- */
 
 /* The mark takes one path, and the key must stay on another, because it may hold
- * the reservation. */
+ * the reservation.  A host with one registration removes that instead, if the LUN is
+ * not reserved. */
 static void
 stopping(struct key_machine *m, const struct key_step *s)
 {
     const struct key_table *t = &m->table;
-    bool possible = !s->error && t->n >= MAX(2, m->most_disks) &&
+    bool possible = !s->error && t->n >= MAX(1, m->most_disks) &&
                     key_table_count(t, KEY_LINK_UP) == t->n;
+    bool leaves = t->n == 1;
 
     if (possible && !s->done) {
         m->action = (struct key_action){.what = KEY_DO_RETIRE,
+                                        .options = leaves ? KEY_LEAVE : 0,
                                         .deadline_ms = m->deadline_ms};
     } else if (possible && s->done == KEY_DO_RETIRE) {
         key_command(m, KEY_DO_CHANGE, t->paths[0].name, s->r->listing.key,
-                    key_stopped(s->r->listing.key));
+                    leaves ? 0 : key_stopped(s->r->listing.key));
     } else {
         m->wish = KEY_WANTS_NOTHING;
         key_enter(m, KEY_IDLE);

@@ -16,6 +16,7 @@
 #include "lun/paths/report.h"
 #include "common/rules.h"
 #include "common/scoped.h"
+#include "lun/keys/boot_mark.h"
 #include "plugin/route/peers/peers_impl.h"
 
 /* While too few peers are ready, so much later one more of them is asked: not
@@ -96,6 +97,7 @@ peers_create(const struct config *cfg, const struct config_lun *lun,
     snprintf(p->client, sizeof p->client, "%s", client);
     snprintf(name.lun, sizeof name.lun, "%s", lun->name);
     snprintf(name.client, sizeof name.client, "%s", client);
+    name.rebooted = boot_mark_any_old(cfg->statedir, lun->name);
     if (export_name_format(&name, p->info_name) < 0) {
         peers_destroy(p);
         errno = ENAMETOOLONG;

@@ -4,7 +4,7 @@
 # Host b crashes while the array holds its write.  Its VM is to start on a when b's
 # network is up again, but its proxy is not.  Aborts are not known to be cheap.
 #
-# Goal: the start waits until that proxy has ended the write, but not for ever.
+# Goal: the start has b fenced, whatever else already runs there.
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../../lib/lab.sh"
@@ -23,18 +23,13 @@ crash() {
     in_host a ip neigh flush all # the lab gives b new MAC addresses
 }
 
-# restart_vm BLOCK SITUATION - b's proxy starts only when gone waits for it.
+# restart_vm BLOCK SITUATION
 restart_vm() {
-    local log=$LAB_DIR/log/gone$1 starter
-    {
-        ask_gone a --any --follow --wait 60s >"$log" && vm "$(writes 2 "$1")" >/dev/null
-        array release >/dev/null
-    } &
-    starter=$!
-    check "$2: the start waits" eventually grep 'not clear.*may be booting' "$log"
-    start_proxy b
-    wait "$starter"
+    check "$2: the VM starts" ask_gone a --any --wait 60s
+    vm "$(writes 2 "$1")" >/dev/null
+    array release >/dev/null
     is "the newer data stays" "$(on_lun "$1")" 2
+    start_proxy b
     start_plugin b
     { eventually route_is b local && eventually peers_serve b; } || lab_failed "b does not return"
 }
@@ -49,8 +44,4 @@ lab_start health-b b "$BUILD/detour-health" --config "$LAB_DIR/b/detour.conf"
 is_reachable() { [[ ! $(in_host a "$BUILD/detourctl" --config "$LAB_DIR/a/detour.conf" unreachable) ]]; }
 eventually is_reachable || lab_failed "detour-health does not listen"
 restart_vm 8 "only detour-health runs on b"
-
-crash 9
-check "no proxy starts: the VM starts with a warning" \
-    grep -qz 'peer b, .*clear, but .*not fenced.*not confirmed' <(ask_gone a --any)
 lab_end

@@ -4,8 +4,8 @@
 # Of five hosts one is shut down, and one dies with a write in the array.
 #
 # Goal: a VM starts without a power switch or a LUN RESET, and its data stays.  A
-# silent host that lives is not fenced again in twenty starts.  While the array
-# refuses the fence, no VM starts whose writes another dead host may have carried.
+# silent host that lives is not fenced again for twenty VMs of the dead.  While the
+# array refuses the fence, no VM starts.
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../../lib/lab.sh"
@@ -28,7 +28,7 @@ start_waits() { [[ $(ask_gone a --any) == *"peer c, "*"since its last fence"*"no
 five_starts() {
     local host pid pids=()
     for host in a b a b a; do
-        ask_gone $host --any --wait 60s &
+        ask_gone $host h4 h5 --wait 60s &
         pids+=($!)
     done
     for pid in "${pids[@]}"; do wait "$pid" || return; done
@@ -59,7 +59,7 @@ cut_network c 1
 cut_network c 2
 check "c is silent too: a VM starts" ask_gone a --any --wait 60s
 check "c registers again" eventually has_keys c "$keys"
-check "c may carry the other two now, so the next start waits" start_waits
+check "c may have written since, so the next start waits" start_waits
 check "until they are named as powered off" ask_gone a h4 h5 --wait 60s
 eventually has_keys c "$keys"
 fences=$(grep -c 'fenced c,' "$LAB_DIR/log/proxy-b")
@@ -77,7 +77,7 @@ is "the later starts cost no preempt or reset" "$(preempts_of c) $(resets)" "$fi
 power_off c
 array rule name=refuse op=5f sense=5/24/00 >/dev/null
 check_fails "the array refuses the fence: a host that is off may have carried writes" \
-    'peer c, .*not clear: .*b cannot fence.*has carried.*5 minutes' \
+    'peer c, .*not clear: .*b cannot fence.*has carried.*--force' \
     ask_gone a c h4 h5 --wait 10s
 check_fails "one that is only silent is not clear either" 'peer c, .*not clear: .*b cannot fence' \
     ask_gone a h4 h5

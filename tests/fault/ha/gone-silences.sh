@@ -4,7 +4,7 @@
 # Twenty VMs start on a, while c is silent for one reason after another.  Each fence
 # on this array takes a LUN RESET.
 #
-# Goal: no fence for a host that may be well or was shut down, and one if it is off.
+# Goal: no fence for a host that proves its life or was shut down, and one if it is off.
 
 LAB_BACKEND=kernel
 # shellcheck source=tests/lib/lab.sh
@@ -27,7 +27,7 @@ costs() {
     started=$(for _ in {1..5}; do
         for _ in {1..4}; do ask_gone a --any --wait 60s "${@:3}" & done
         wait
-    done | grep -cE '^(all clear|not confirmed)')
+    done | grep -cE '^all clear')
     is "$2: starts and resets" "$started $(($(resets) - before))" "20 $1"
 }
 
@@ -64,6 +64,5 @@ lab_signal proxy-c CONT
 begin_again
 cut_network c 1
 cut_network c 2
-costs 0 "it has no network"
 costs 1 "it is said to be off" --off-if true
 lab_end

@@ -161,12 +161,9 @@ is "b's write did not come again" "$(landed O)" "$landed"
 post proxy-c /drain >/dev/null
 check "c is drained" eventually proxy_is c drained
 check "which is as good" says 1 'peer c, lun disk: clear' a b
-check "but no host can fence b now, so b's own writes get their time" grep -q \
+check "but no host can fence b now, which may have left writes of its own" grep -q \
     'peer b, lun disk: not clear: a cannot fence it (it is drained)' "$LAB_DIR/said"
-check "the advice promises an end only without --strict" grep -q 'without --strict, this wait ends' "$LAB_DIR/said"
-check "the wait ends" says 0 'peer c, lun disk: clear' a b --wait 1m
-check "and is no evidence" silent_of 'all clear'
-check "with --strict it has not ended" says 1 'peer b, lun disk: not clear' a b --strict --wait 3s
+check "no time ends that wait" says 1 'peer b, lun disk: not clear: .*gone --any --force' a b --wait 40s
 kill_proxy c
 check "a proxy that was killed is no proof" says 1 \
     'peer c, lun disk: not clear: its proxy does not answer' a b --wait 3s
@@ -175,7 +172,7 @@ start_proxy c
 check "nor is the next one without paths, which has not looked" says 1 \
     'c, lun disk: not clear: .*(has not served since|abandoned writes)' a b
 heal_paths c
-check "it has, once it serves" says 0 'peer c, lun disk: clear' a b --wait 30s
+check "it has, once it serves" says 0 'peer c, lun disk: clear' a b --wait 1m
 kill -STOP "${LAB_PID[proxy-c]}"
 check "a proxy that hangs is no proof" says 1 \
     'peer c, lun disk: not clear: its proxy (does not answer|.s answer is older)' \

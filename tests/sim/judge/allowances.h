@@ -15,7 +15,6 @@
     X(DRAIN_RETURNED, "guarantees.md#stale-writes-with-drain") \
     X(NVME_OWN, "guarantees.md#lost-nvme-controller") \
     X(UNRESERVED, "guarantees.md#missing-reservation") \
-    X(UNNAMED, "guarantees.md#unfenced-dead-host") \
     X(SHARED_FLUSH, "guarantees.md#shared-flush-error") \
     X(REFUSED_KEY, "guarantees.md#waiting-for-a-key")
 /* clang-format on */

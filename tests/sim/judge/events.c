@@ -45,22 +45,6 @@ judge_carriers(const struct host *h)
 }
 
 void
-judge_output(const char *line, size_t len)
-{
-    EACH_HOST(h) {
-        EACH_LUN(lun) {
-            char warning[60];
-            int n =
-                snprintf(warning, sizeof warning, "peer %s, lun %s: clear, but",
-                         h->name, lun_name(lun));
-
-            if (memmem(line, len, warning, (size_t)n))
-                judge_note(h, lun, GONE_WARNED);
-        }
-    }
-}
-
-void
 judge_command(const struct command *c)
 {
     result->commands++;

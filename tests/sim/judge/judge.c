@@ -86,7 +86,7 @@ unrest_of_paths(struct host *h, unsigned lun)
         if (p->state != PATH_RUNNING || p->in_map[lun].failed)
             return "a path is down";
         if (site.fence == FENCE_PR &&
-            (!reservations[lun].type ||
+            ((!reservations[lun].type && !site.reserve) ||
              (!keys_of(p, lun) &&
               !(judge_last(h, lun, KEY_REFUSED) && allow(ALLOW_REFUSED_KEY)))))
             return "a key or the reservation is missing";
@@ -143,7 +143,7 @@ static bool
 status_passes(bool must)
 {
     EACH_HOST(h) {
-        if (site.misnumbered ||
+        if (site.misnumbered || site.reserve || /* it warns of these */
             judge_status_passes(h, must ? "status --long" : "status"))
             continue;
         if (must)

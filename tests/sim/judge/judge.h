@@ -28,6 +28,8 @@ extern struct result {
     uint64_t frozen[LUNS][HOSTS_MAX];  /* time with a request over 2 s old */
     uint64_t spared_wait;              /* on the LUNs that no fault names */
     unsigned spared_failovers;
+    uint64_t longest_start; /* of one detourctl gone */
+    unsigned refused_starts;
     unsigned most_aborted; /* how often fences have aborted one write */
     unsigned failovers, fences, own_fences, new_keys, resets;
     uint64_t fenced;       /* the set of hosts that another one has fenced */
@@ -103,14 +105,11 @@ void judge_progress(const struct host *victim, unsigned lun);
 
 enum event_kind {
     KEY_REFUSED,
-    RAN_WITHOUT_PROXY, /* while gone --any asked about it */
-    GONE_WARNED,       /* that it has not fenced this host */
     FAILED_OVER,
     WAS_FENCED,
     CHANGED_KEY,
     FLUSH_FAILED,   /* in its kernel */
     KEYS_WERE_SLOW, /* the array has kept its reservation command waiting */
-    WROTE,          /* its kernel has completed a write */
     EVENT_KINDS
 };
 
@@ -121,9 +120,6 @@ uint64_t judge_last(const struct host *h, unsigned lun, enum event_kind e);
 
 /* judge_count - how often this set of hosts has had the event. */
 unsigned judge_count(uint64_t among, unsigned lun, enum event_kind e);
-
-/* judge_output - detourctl prints a line. */
-void judge_output(const char *line, size_t len);
 
 void judge_command(const struct command *c);
 void judge_key(struct host *h, unsigned lun, uint64_t key);

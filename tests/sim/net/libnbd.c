@@ -396,7 +396,8 @@ REPLACE(int, nbd_set_export_name, struct nbd_handle *h, const char *name)
     h->name = strdup(name);
     if (pad)
         strcpy(h->name + (pad - name) + strlen("&pad="),
-               strchrnul(pad + 1, '&') - 2); /* export_name.need */
+               strchrnul(pad + 1, '&') -
+                   3); /* export_name.rebooted and .need */
     return 0;
 }
 

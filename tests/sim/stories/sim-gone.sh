@@ -6,8 +6,51 @@
 # shellcheck source=tests/lib/sim.sh
 . "$(dirname "$0")/../../lib/sim.sh"
 
-check "a VM's start does not stall a host that has lost only its network" \
-    holds "$UNNOTICED" seeds=3 "${COSTLY[@]}" story='isolate:1+15 start-vm:2@3'
+site=(seeds=3 bulk=no think_ms=300)
+check "a start among healthy hosts takes no time" \
+    holds "start < 0.5 && $UNNOTICED" "${site[@]}" story=start-vm:1@1
+check "a dead host costs one fence and 3 s" \
+    holds 'fences == 1 && start < 3.5 && others < 0.2' "${site[@]}" story='vanish:1+20 start-vm:2@12'
+check "also if aborts are costly" \
+    holds '!stale && fences == 1 && start < 3.5' "${site[@]}" proven=no story='cut:1+40 vanish:1@0.5+40'
+check "a start does not give up while no fence is possible" \
+    holds '!stale && start > 30' "${site[@]}" story='cut:1+90 death:1@0.5+90 busy+60'
+check "an earlier fence does not cover a host that has registered again" \
+    holds '!stale' "${site[@]}" story='isolate:3+60 start-vm:1@5 cut:3@20+40 vanish:3@20.5+40'
+check "a host that has lost only its network hardly notices cheap fences" \
+    holds '!refused && start < 3.5 && wait < 0.5' "${site[@]}" story='isolate:1+25 start-vm:2@3 start-vm:3@12'
+check "costly ones are spaced out, and the next start waits" \
+    holds 'fences == 1 && start > 10 && !refused && wait < 8' "${site[@]}" "${COSTLY[@]}" \
+    story='isolate:1+32 start-vm:2@3 start-vm:3@17'
+check "a host whose proxy is stopped proves that it lives, and is not fenced" \
+    holds "start < 4 && $UNNOTICED" "${site[@]}" "${COSTLY[@]}" story='stop-proxy:1+20 start-vm:2@3'
+check "nor is one that only the starting host cannot reach" \
+    holds "start < 8 && $UNNOTICED" "${site[@]}" "${COSTLY[@]}" story='split:1,2+20 start-vm:2@3'
+check "a proxy's restart blocks no start" \
+    holds "start < 3 && $UNNOTICED" "${site[@]}" "${COSTLY[@]}" story='stop-proxy:1+1 start-vm:2@0.2'
+for array in aborts=answered aborts=silent; do
+    check "$array: a switch's reboot that parts all hosts causes no fence" \
+        holds "$UNNOTICED" "${site[@]}" $array hosts=4 story='isolate+60 start-vm@5 start-vm@40'
+done
+check "the last host starts VMs when all others have shut down" \
+    holds '!refused && start < 0.6 && !fences' "${site[@]}" "${COSTLY[@]}" story='shutdown:2,3+30 start-vm:1@15'
+check "a start does not wait for a host in maintenance" \
+    holds 'start < 0.6 && !fences && others < 0.2' "${site[@]}" story='shutdown:3+30 start-vm:1@12'
+for array in transport=scsi transport=nvme paths=1; do
+    for reserve in auto manual; do
+        check "$array, reserve=$reserve: a host in maintenance blocks no start" \
+            holds '!refused && start < 3.5 && others < 0.2 && !resets' "${site[@]}" $array reserve=$reserve \
+            story='shutdown:3+30 start-vm:1@10 start-vm:2@18'
+    done
+done
+check "without a reservation, a host that is off is fenced once, and then blocks no start" \
+    holds '!stale && !refused && fences == 1 && start < 4.5' "${site[@]}" reserve=manual \
+    story='cut:3+30 death:3@0.5+30 start-vm:1@18'
+check "but a silent one is waited for" \
+    holds '!stale && start > 10 && fences == 0' "${site[@]}" reserve=manual story='cut:3+18 vanish:3@0.5+20'
+check "a dead host whose key an NVMe target has lost is waited for" \
+    holds '!stale' "${site[@]}" transport=nvme story='cut:1+30 forget@0.2 death:1@0.3+35'
+
 check "gone fences a dead host that has booted without paths" \
     holds '!stale && others < 0.2' seeds=4 story='cut:3+25 death:3@0.1+1.1'
 check "a dead host's heartbeat that a paused proxy reads late is no evidence" \
@@ -15,7 +58,7 @@ check "a dead host's heartbeat that a paused proxy reads late is no evidence" \
 check "a paused proxy's old fence does not cover a later death" \
     holds '!stale && fences == 2' seeds=3 bulk=no \
     story='isolate:2@1+9 start-vm:3@4 pause-proxy:1@7.3+19 cut:2@23.5+25 vanish:2@24+30'
-check "gone waits for the proxy of a host that is booting" \
+check "gone takes no heartbeat of a host that is booting for evidence" \
     holds '!stale' seeds=10 aborts=silent story='cut:1+7 vanish:1@0.4+1.8'
 check "also if its plugin starts first, after a longer wait" \
     holds '!stale' seeds=8 aborts=silent story='cut:1+15 vanish:1@0.4+1.8 kill-plugin:1@0.5+7 kill-proxy:1@0.5+8.5'
@@ -30,7 +73,7 @@ check "of two hosts, one that boots slowly is not taken for a TLS fault" \
 check "nor are two of three hosts that boot during the question" \
     holds '!stale' seeds=12 think_ms=500 bulk=no story='cut:1-2+15 vanish:1-2@0.4+4'
 check "gone's fence is repeated if the fencer's own disks go offline" \
-    holds 'allowed !~ /UNNAMED/' seeds=20 "${HASTY[@]}" hosts=2 plugins=2 think_ms=300 bulk=no connections=1 \
+    holds '!stale' seeds=20 "${HASTY[@]}" hosts=2 plugins=2 think_ms=300 bulk=no connections=1 \
     abort_ms=40000 story='cut:2/1@2+32 vanish:2@6.7+4.6 unplug:1@8.1+10'
 check "settled waits for a write that has just begun" \
     holds '!stale' seeds=20 think_ms=2000 bulk=no story='hang:1+2 kill-vm:1'
@@ -60,7 +103,7 @@ check "gone waits for a dead host's write that the network has delayed" \
     holds '!stale && others < 0.2' "${site[@]}" seeds=6 bulk=no story='unplug:1+12 crawl:1@2+8 vanish:1@2.4+20'
 check "and fences a dead host whose last heartbeat the network has delayed" \
     holds '!stale && fences >= 1' seeds=20 think_ms=500 bulk=no story='cut:2+16 crawl:2@0.3+2.5 vanish:2@0.7+19'
-check "a slow round does not shorten the wait for a booting host's proxy" \
+check "a host that dies twice is fenced although it is booting again" \
     holds '!stale' seeds=24 plugins=2 think_ms=500 connections=1 failback_s=2 noop_s=5 fast_io_fail_s=2 \
     polling_s=1 cache=yes pr_order=exclusive \
     story='vanish:1@0.98+1.739 vanish:1@3.306^3+2.076 flaky@1.882+0.288 unplug:1@0.98+8.211'

@@ -158,7 +158,7 @@ test_commands_can_be_pasted([[maybe_unused]] void **state)
     expect_on_page("Run there: <code>detourctl undrain</code>. Check "
                    "multipathd and (<code>detourctl paths</code>): "
                    "<code>multipathd fail path sdb</code> (likewise");
-    expect_on_page("<code>detourctl gone b --strict</code></p>");
+    expect_on_page("<code>detourctl gone b</code></p>");
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)

@@ -596,7 +596,11 @@ __wrap_link_oldest_ms(struct link *k)
 
 /* ---- helpers ------------------------------------------------------------ */
 
-static struct config cfg = {.hosts = hosts, .nhosts = 4, .self = hosts};
+static struct config cfg = {.hosts = hosts,
+                            .nhosts = 4,
+                            .self = hosts,
+                            .rundir = (char *)"/dev/null",
+                            .statedir = (char *)"/dev/null"};
 static struct config_lun lun = {
     .name = (char *)"vm",
     .device = (char *)"/dev/vm",

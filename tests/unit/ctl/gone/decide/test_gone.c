@@ -695,7 +695,7 @@ test_gone_takes_a_rebooted_host_for_a_carrier(void **state)
 
     (void)state;
     assert_true(target_of(&g, REBOOTED("40"), NULL, CLEAR, &t));
-    assert_true(t.carrier && t.dated && t.idle_s > 39 && t.idle_s < 41);
+    assert_true(t.carrier && t.idle_s > 39 && t.idle_s < 41);
     assert_true(
         target_of(&g, SAYS("'lun_status': {'orphans': 1}"), NULL, CLEAR, &t));
     assert_false(t.carrier);
@@ -732,18 +732,13 @@ test_gone_fences_for_a_failed_carried_write_only_after_a_death(void **state)
 }
 
 static void
-test_gone_warning_is_no_evidence_and_fails_if_strict(void **state)
+test_gone_forced_line_is_no_evidence(void **state)
 {
     json_auto_t *lines = parse("[" CLEAR ", {'clear': true, 'warning': 'x'}]");
 
     (void)state;
     assert_true(gone_clear(lines));
     assert_false(gone_has_evidence(lines));
-    gone_insist(lines);
-    assert_false(gone_clear(lines));
-    assert_true(field_is(json_array_get(lines, 1), "reason", "x"));
-    assert_non_null(strstr(field_text(json_array_get(lines, 1), "advice"),
-                           "without --strict"));
     json_array_remove(lines, 1);
     assert_true(gone_has_evidence(lines));
 }
@@ -773,7 +768,7 @@ main(void)
         T(test_gone_takes_a_rebooted_host_for_a_carrier),
         T(test_gone_takes_one_of_two_dead_hosts_for_a_carrier),
         T(test_gone_fences_for_a_failed_carried_write_only_after_a_death),
-        T(test_gone_warning_is_no_evidence_and_fails_if_strict),
+        T(test_gone_forced_line_is_no_evidence),
         T(test_gone_takes_a_list_of_luns),
         T(test_gone_any_waits_unless_the_client_was_heard_since),
         T(test_gone_any_ignores_a_host_that_booted_without_paths),

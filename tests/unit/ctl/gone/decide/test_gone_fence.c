@@ -21,7 +21,8 @@ set_up(void **state)
     (void)state;
     v = (struct gone_view){
         .ntargets = 1, .id = "x", .after_s = 3, .quiet_s = 7, .cheap = true};
-    v.targets[0] = (struct gone_target){.cause = GONE_SILENT, .seen_s = 3};
+    v.targets[0] =
+        (struct gone_target){.cause = GONE_SILENT, .sole = true, .seen_s = 3};
     for (size_t i = 0; i < 2; i++)
         answers[i] = json_pack("{s:s, s:b, s:[{s:b, s:b}]}", "id", "x", "ready",
                                1, "hosts", "key", 1, "fenced", 0);
@@ -85,36 +86,53 @@ test_silent_host_is_fenced_once(void **state)
     assert_step(GONE_RUNNING);
     fence(0, "done", 1);
     assert_step(GONE_FENCED);
-    fence(0, "done", 100);
-    assert_step(GONE_FENCED);
 }
 
 static void
-test_costly_fence_needs_more_than_silence(void **state)
+test_old_fence_does_not_cover_a_host_with_a_new_key(void **state)
+{
+    (void)state;
+    fence(0, "done", 10);
+    assert_step(GONE_ORDER);
+}
+
+static void
+test_costly_fences_of_a_host_that_lives_are_spaced_out(void **state)
 {
     (void)state;
     v.cheap = false;
-    assert_step(GONE_SPARED);
-    v.targets[0].cause = GONE_REFUSES;
-    assert_step(GONE_SPARED);
+    assert_step(GONE_ORDER);
+    fence(0, "done", 30);
+    assert_step(GONE_SPACED);
+    fence(0, "done", 70);
+    assert_step(GONE_ORDER);
+    json_object_set_new(json_object_get(answers[0], "fence"), "repeats",
+                        json_integer(1));
+    assert_step(GONE_SPACED);
+    v.targets[0].off = true;
+    assert_step(GONE_ORDER);
+}
+
+static void
+test_host_without_a_key_costs_one_reading(void **state)
+{
+    (void)state;
+    v.cheap = false;
+    v.targets[0].seen_s = 0;
+    knows(0, "key", json_false());
+    fence(0, "done", 10);
+    assert_step(GONE_ORDER);
+    assert_false(gone_fence_decide(parsed()).keyless);
+}
+
+static void
+add_target_with_key(void)
+{
     v.targets[0].blocks = true;
-    assert_step(GONE_ORDER);
-    v.targets[0] =
-        (struct gone_target){.cause = GONE_SILENT, .off = true, .seen_s = 3};
-    assert_step(GONE_ORDER);
-    v.targets[0] = (struct gone_target){.cause = GONE_OFF};
-    assert_step(GONE_ORDER);
-}
-
-static void
-test_costly_fence_of_a_stuck_peer_leaves_a_silent_host_out(void **state)
-{
-    (void)state;
-    v.cheap = false;
-    v.targets[v.ntargets++] =
-        (struct gone_target){.cause = GONE_STUCK, .blocks = true, .seen_s = 3};
-    assert_step(GONE_SPARED);
-    assert_int_equal(gone_fence_decide(parsed()).spared, 0);
+    v.targets[0].sole = false;
+    v.targets[v.ntargets++] = v.targets[0];
+    json_array_append_new(json_object_get(answers[0], "hosts"),
+                          json_pack("{s:b, s:b}", "key", 1, "fenced", 0));
 }
 
 static void
@@ -122,9 +140,8 @@ test_host_that_reaches_nobody_sends_no_costly_fence(void **state)
 {
     (void)state;
     v.cheap = false;
-    v.targets[0].blocks = true;
     v.targets[0].seen_s = GONE_ALONE_S;
-    v.targets[v.ntargets++] = v.targets[0];
+    add_target_with_key();
     assert_step(GONE_ORDER);
     v.alone = true;
     assert_step(GONE_ALONE);
@@ -133,59 +150,12 @@ test_host_that_reaches_nobody_sends_no_costly_fence(void **state)
 }
 
 static void
-up_without_proxy(enum gone_cause cause)
-{
-    v.cheap = false;
-    v.start_s = GONE_START_S;
-    v.targets[0].cause = cause;
-    v.targets[0].port_closed = true;
-}
-
-static void
-test_booting_host_is_awaited_for_a_limited_time(void **state)
+test_failure_of_tls_fences_nobody(void **state)
 {
     (void)state;
-    up_without_proxy(GONE_REFUSES);
-    knows(1, "heard_s", json_real(200));
-    assert_step(GONE_STARTING);
-    v.after_s = GONE_START_S;
-    assert_step(GONE_SPARED);
-}
-
-static void
-test_host_that_stopped_long_ago_is_not_awaited(void **state)
-{
-    (void)state;
-    up_without_proxy(GONE_REFUSES);
-    assert_step(GONE_STARTING);
-    v.uptime_s = GONE_REBOOT_S;
-    assert_step(GONE_SPARED);
-    v.uptime_s = 1;
-    knows(1, "heard_s", json_real(GONE_REBOOT_S));
-    assert_step(GONE_SPARED);
-}
-
-static void
-test_host_whose_plugins_run_is_awaited_briefly(void **state)
-{
-    (void)state;
-    up_without_proxy(GONE_REFUSES);
-    knows(1, "heard_s", json_real(0.5));
-    assert_step(GONE_STARTING);
-    assert_true(gone_fence_decide(parsed()).plugins_run);
-    v.targets[0].runs_s = GONE_PATIENCE_S;
-    assert_step(GONE_NOTHING);
-}
-
-static void
-test_unverified_host_is_awaited_but_never_fenced(void **state)
-{
-    (void)state;
-    up_without_proxy(GONE_UNVERIFIED);
-    v.cheap = true;
-    assert_step(GONE_STARTING);
-    v.after_s = GONE_START_S;
-    assert_step(GONE_SPARED);
+    v.targets[0].cause = GONE_UNVERIFIED;
+    knows(1, "alive_s", json_real(1));
+    assert_step(GONE_NO_TLS);
 }
 
 static void
@@ -199,9 +169,10 @@ test_brief_silence_costs_no_fence(void **state)
 }
 
 static void
-test_host_that_is_heard_is_asked_twice(void **state)
+test_busy_proxy_of_a_host_that_is_heard_is_asked_twice(void **state)
 {
     (void)state;
+    v.targets[0].blocks = true;
     knows(v.self, "heard_s", json_real(1));
     assert_step(GONE_WATCH);
     v.targets[0].seen_s = 7;
@@ -209,30 +180,29 @@ test_host_that_is_heard_is_asked_twice(void **state)
 }
 
 static void
-test_host_that_reaches_nobody_waits_longer(void **state)
+test_host_that_reaches_nobody_waits_for_a_switch_to_reboot(void **state)
 {
     (void)state;
     v.alone = true;
-    v.targets[v.ntargets++] = v.targets[0];
+    add_target_with_key();
     assert_step(GONE_WATCH);
-    v.targets[1].cause = GONE_OFF;
+    v.targets[0].seen_s = v.targets[1].seen_s = GONE_ALONE_S;
     assert_step(GONE_ORDER);
-    v.targets[1].cause = GONE_SILENT;
-    v.targets[0].seen_s = GONE_ALONE_S;
+    knows(0, "heard_s", json_real(GONE_SWITCH_S - 1));
+    assert_step(GONE_ALONE);
+    knows(0, "heard_s", json_real(GONE_SWITCH_S));
     assert_step(GONE_ORDER);
+    fence(0, "done", 30);
+    assert_step(GONE_SPACED);
 }
 
 static void
-test_host_that_returned_and_died_is_fenced_again(void **state)
+test_host_that_returned_and_died_is_fenced_without_spacing(void **state)
 {
     (void)state;
-    fence(0, "done", 100);
-    v.targets[0].first_heard_s = 2;
-    knows(1, "heard_s", json_real(1));
-    assert_step(GONE_FENCED);
-    knows(1, "heard_s", json_real(5));
-    assert_step(GONE_WATCH);
-    knows(1, "heard_s", json_real(50));
+    v.cheap = false;
+    fence(0, "done", 50);
+    knows(1, "heard_s", json_real(20));
     assert_step(GONE_ORDER);
 }
 
@@ -246,14 +216,14 @@ test_named_host_with_a_new_key_is_fenced_again(void **state)
 }
 
 static void
-test_live_host_whose_proxy_is_stopped_is_spared(void **state)
+test_proof_of_life_covers_only_a_hosts_own_writes(void **state)
 {
     (void)state;
-    v.targets[0].cause = GONE_REFUSES;
-    v.targets[0].port_closed = true;
-    knows(1, "heard_s", json_real(1));
-    assert_step(GONE_NOTHING);
-    v.targets[0].blocks = true;
+    knows(1, "alive_s", json_real(2));
+    assert_step(GONE_LIVES);
+    v.targets[0].sole = false;
+    assert_step(GONE_ORDER);
+    v.targets[0].sole = v.targets[0].blocks = true;
     assert_step(GONE_ORDER);
 }
 
@@ -276,7 +246,7 @@ test_stuck_peer_needs_a_fence_after_its_last_session(void **state)
     v.targets[0] = (struct gone_target){
         .cause = GONE_STUCK, .blocks = true, .seen_s = 3, .idle_s = 50};
     fence(0, "done", 40);
-    assert_step(GONE_FENCED);
+    assert_step(GONE_OUTDATED);
     fence(0, "done", 60);
     assert_step(GONE_ORDER);
     knows(0, "key", json_false());
@@ -316,66 +286,34 @@ test_fence_on_another_lun_does_not_count(void **state)
 }
 
 static void
-test_host_that_only_others_hear_is_spared(void **state)
-{
-    (void)state;
-    v.targets[0].seen_s = 7;
-    v.targets[0].first_heard_s = 2;
-    knows(1, "heard_s", json_real(1));
-    assert_step(GONE_NOTHING);
-    knows(1, "heard_s", json_real(8));
-    assert_step(GONE_ORDER);
-}
-
-static void
-test_one_late_heartbeat_spares_no_silent_host(void **state)
+test_heartbeats_without_proof_only_delay_the_fence(void **state)
 {
     (void)state;
     knows(1, "heard_s", json_real(1));
-    assert_true(gone_fence_has_heard(parsed(), 0));
+    knows(1, "alive_s", json_real(4));
     assert_step(GONE_WATCH);
-    v.after_s = v.targets[0].seen_s = 11;
-    v.targets[0].first_heard_s = 8;
-    knows(1, "heard_s", json_real(9));
+    v.targets[0].seen_s = 2 * v.quiet_s;
     assert_step(GONE_ORDER);
 }
 
-/* The first has no key.  The second has registered again, and may carry it. */
+/* The first is named, and has no key.  The second has registered again. */
 static void
-two_were_fenced(double age_s)
+test_old_fence_covers_a_carrier_if_its_client_was_off(void **state)
 {
-    v.targets[0].blocks = true;
-    v.targets[v.ntargets++] = v.targets[0];
+    (void)state;
+    add_target_with_key();
+    v.targets[0].cause = GONE_OFF;
+    v.targets[1].carries_for = 1;
     knows(0, "key", json_false());
-    json_array_append_new(json_object_get(answers[0], "hosts"),
-                          json_pack("{s:b, s:b}", "key", 1, "fenced", 0));
-    fence(0, "done", age_s);
-}
-
-static void
-test_old_fence_does_not_cover_what_a_silent_peer_carries(void **state)
-{
-    (void)state;
-    two_were_fenced(30);
-    assert_step(GONE_SPACED);
-    fence(0, "done", 70);
+    fence(0, "done", 30);
     assert_step(GONE_ORDER);
-    json_object_set_new(json_object_get(answers[0], "fence"), "repeats",
-                        json_integer(1));
-    assert_step(GONE_SPACED);
-}
-
-static void
-test_old_fence_counts_if_the_other_host_was_off_or_lives(void **state)
-{
-    (void)state;
-    two_were_fenced(30);
     knows(0, "off", json_true());
-    assert_step(GONE_FENCED);
-    knows(0, "off", json_false());
-    v.targets[0].first_heard_s = 2;
-    knows(1, "heard_s", json_real(1));
-    assert_step(GONE_FENCED);
+    assert_step(GONE_OUTDATED);
+    assert_int_equal(gone_fence_decide(parsed()).cleared, 1);
+    v.targets[1].carries_for = 2;
+    assert_step(GONE_ORDER);
+    v.targets[1].carries_for = 0;
+    assert_step(GONE_ORDER);
 }
 
 static void
@@ -394,87 +332,92 @@ test_missing_answer_decides_nothing_for_a_while(void **state)
     assert_step(GONE_WATCH);
 }
 
-static bool
-gives_up(void)
-{
-    struct gone_decision d = gone_fence_decide(parsed());
-
-    assert_int_equal(d.step, GONE_FAILED);
-    return gone_fence_gives_up(&v, &d, 0);
-}
-
 static void
-all_refuse(double for_s)
+all_say(json_t *fields)
 {
     for (size_t i = 0; i < 2; i++)
-        json_object_update_new(
-            answers[i], json_pack("{s:b, s:s, s:f}", "ready", 0, "unable",
-                                  "it is drained", "unable_s", for_s));
+        json_object_update(answers[i], fields);
+    json_decref(fields);
 }
 
 static void
-test_own_writes_get_30_s_and_carried_ones_5_minutes(void **state)
+all_refuse(void)
 {
-    (void)state;
-    fence(0, "failed", 10);
-    knows(1, "heard_s", json_real(29));
-    assert_false(gives_up());
-    knows(1, "heard_s", json_real(299));
-    assert_true(gives_up());
-    v.targets[0].carrier = true;
-    assert_false(gives_up());
-    knows(1, "heard_s", json_real(300));
-    assert_true(gives_up());
-    v.targets[0].blocks = true;
-    v.after_s = 5;
-    assert_false(gives_up());
+    all_say(json_pack("{s:b, s:s}", "ready", 0, "unable", "it is drained"));
 }
 
 static void
-test_rebooted_host_is_awaited_for_5_minutes_of_its_uptime(void **state)
+test_no_time_replaces_a_fence(void **state)
 {
     (void)state;
-    v.targets[0] = (struct gone_target){
-        .cause = GONE_STUCK, .carrier = true, .dated = true, .idle_s = 299};
-    all_refuse(100);
-    assert_false(gives_up());
-    v.targets[0].idle_s = 301;
-    assert_true(gives_up());
-}
-
-static void
-test_refusal_that_may_pass_ends_no_wait(void **state)
-{
-    (void)state;
-    knows(1, "heard_s", json_real(1000));
-    all_refuse(2);
-    assert_false(gives_up());
-    fence(0, "running", 1);
-    assert_step(GONE_RUNNING);
-    json_object_del(answers[0], "fence");
-    v.after_s = GONE_OWN_S;
-    assert_true(gives_up());
-    v.after_s = 3;
-    all_refuse(31);
-    assert_true(gives_up());
-}
-
-static void
-test_refusal_delays_nothing_that_needs_no_fence(void **state)
-{
-    (void)state;
-    v.cheap = false;
-    all_refuse(2);
-    assert_step(GONE_SPARED);
-}
-
-static void
-test_proxies_that_know_no_fences_give_no_evidence(void **state)
-{
-    (void)state;
+    v.after_s = v.targets[0].seen_s = v.targets[0].off_s = 10000;
+    v.targets[0].cause = GONE_OFF;
+    all_refuse();
+    assert_step(GONE_FAILED);
     json_object_clear(answers[0]);
     json_object_clear(answers[1]);
-    assert_true(gives_up());
+    assert_step(GONE_FAILED);
+}
+
+static void
+test_quiesce_time_counts_from_the_report_that_a_host_is_off(void **state)
+{
+    (void)state;
+    all_refuse();
+    v.quiesce_s = 25;
+    v.after_s = v.targets[0].seen_s = 100;
+    assert_step(GONE_FAILED);
+    v.targets[0].off = true;
+    v.targets[0].off_s = 24;
+    assert_step(GONE_FAILED);
+    v.targets[0].off_s = 25;
+    assert_step(GONE_QUIESCED);
+}
+
+static void
+test_key_that_nvme_has_lost_is_no_fence(void **state)
+{
+    (void)state;
+    knows(0, "key", json_false());
+    knows(0, "lost", json_integer(7));
+    assert_true(gone_fence_decide(parsed()).keyless);
+    knows(1, "aborted", json_integer(7));
+    assert_false(gone_fence_decide(parsed()).keyless);
+}
+
+static void
+test_refusal_delays_no_host_that_proves_its_life(void **state)
+{
+    (void)state;
+    all_refuse();
+    knows(1, "heard_s", json_real(1));
+    assert_step(GONE_WATCH);
+    knows(1, "alive_s", json_real(2));
+    assert_step(GONE_LIVES);
+}
+
+static void
+test_without_a_reservation_only_hosts_that_are_off_are_aborted(void **state)
+{
+    (void)state;
+    all_refuse();
+    all_say(json_pack("{s:{s:b}}", "abort", "ready", 1));
+    assert_step(GONE_UNRESERVED);
+    v.targets[0].off = true;
+    assert_step(GONE_ORDER);
+    assert_true(gone_fence_decide(parsed()).unreserved);
+    v.targets[0].off = false;
+    knows(0, "key", json_false());
+    assert_step(GONE_ORDER);
+}
+
+static void
+test_lun_that_is_never_reserved_waits_for_no_fence(void **state)
+{
+    (void)state;
+    all_refuse();
+    all_say(json_pack("{s:b}", "no_fences", 1));
+    assert_step(GONE_NOTHING);
 }
 
 static void
@@ -519,7 +462,6 @@ test_completed_abort_of_the_key_spares_a_carrier(void **state)
     (void)state;
     v.targets[0] = (struct gone_target){.cause = GONE_STUCK,
                                         .carrier = true,
-                                        .dated = true,
                                         .seen_s = 3,
                                         .epoch = 7};
     knows(1, "aborted", json_integer(6));
@@ -534,36 +476,33 @@ main(void)
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         T(test_silent_host_is_fenced_once),
-        T(test_own_writes_get_30_s_and_carried_ones_5_minutes),
-        T(test_rebooted_host_is_awaited_for_5_minutes_of_its_uptime),
-        T(test_refusal_that_may_pass_ends_no_wait),
-        T(test_refusal_delays_nothing_that_needs_no_fence),
-        T(test_proxies_that_know_no_fences_give_no_evidence),
-        T(test_completed_abort_of_the_key_spares_a_carrier),
-        T(test_costly_fence_needs_more_than_silence),
-        T(test_costly_fence_of_a_stuck_peer_leaves_a_silent_host_out),
+        T(test_old_fence_does_not_cover_a_host_with_a_new_key),
+        T(test_costly_fences_of_a_host_that_lives_are_spaced_out),
+        T(test_host_without_a_key_costs_one_reading),
         T(test_host_that_reaches_nobody_sends_no_costly_fence),
-        T(test_booting_host_is_awaited_for_a_limited_time),
-        T(test_host_that_stopped_long_ago_is_not_awaited),
-        T(test_host_whose_plugins_run_is_awaited_briefly),
-        T(test_incomplete_report_is_refused),
-        T(test_unverified_host_is_awaited_but_never_fenced),
+        T(test_failure_of_tls_fences_nobody),
         T(test_brief_silence_costs_no_fence),
-        T(test_host_that_is_heard_is_asked_twice),
-        T(test_host_that_reaches_nobody_waits_longer),
-        T(test_host_that_returned_and_died_is_fenced_again),
+        T(test_busy_proxy_of_a_host_that_is_heard_is_asked_twice),
+        T(test_host_that_reaches_nobody_waits_for_a_switch_to_reboot),
+        T(test_host_that_returned_and_died_is_fenced_without_spacing),
         T(test_named_host_with_a_new_key_is_fenced_again),
-        T(test_live_host_whose_proxy_is_stopped_is_spared),
+        T(test_proof_of_life_covers_only_a_hosts_own_writes),
         T(test_keyless_host_costs_a_reset_only_after_an_unfinished_fence),
         T(test_stuck_peer_needs_a_fence_after_its_last_session),
         T(test_failure_stands_unless_the_fencer_has_lost_its_paths),
         T(test_second_asker_waits_for_the_running_fence),
         T(test_fence_on_another_lun_does_not_count),
-        T(test_host_that_only_others_hear_is_spared),
-        T(test_one_late_heartbeat_spares_no_silent_host),
-        T(test_old_fence_does_not_cover_what_a_silent_peer_carries),
-        T(test_old_fence_counts_if_the_other_host_was_off_or_lives),
+        T(test_heartbeats_without_proof_only_delay_the_fence),
+        T(test_old_fence_covers_a_carrier_if_its_client_was_off),
         T(test_missing_answer_decides_nothing_for_a_while),
+        T(test_no_time_replaces_a_fence),
+        T(test_quiesce_time_counts_from_the_report_that_a_host_is_off),
+        T(test_key_that_nvme_has_lost_is_no_fence),
+        T(test_refusal_delays_no_host_that_proves_its_life),
+        T(test_without_a_reservation_only_hosts_that_are_off_are_aborted),
+        T(test_lun_that_is_never_reserved_waits_for_no_fence),
+        T(test_incomplete_report_is_refused),
+        T(test_completed_abort_of_the_key_spares_a_carrier),
     };
 
     cmocka_set_message_output(CM_OUTPUT_TAP);

@@ -257,7 +257,10 @@ setup(void **state)
         members[i] = &hosts[i];
         t.says[i] = parked();
     }
-    cfg = (struct config){.hosts = hosts, .nhosts = HOSTS, .self = hosts};
+    cfg = (struct config){.hosts = hosts,
+                          .nhosts = HOSTS,
+                          .self = hosts,
+                          .statedir = (char *)"/dev/null"};
     lun = (struct config_lun){.name = (char *)"vm",
                               .device = (char *)"/dev/vm",
                               .hosts = members,

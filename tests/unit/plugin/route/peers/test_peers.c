@@ -17,7 +17,10 @@ nth_peer(size_t self, size_t n, int nth)
     static char name[] = "x";
     struct config_host many[MANY];
     const struct config_host *all[MANY];
-    struct config config = {.hosts = many, .nhosts = n, .self = &many[self]};
+    struct config config = {.hosts = many,
+                            .nhosts = n,
+                            .self = &many[self],
+                            .statedir = (char *)"/dev/null"};
     struct config_lun one = {
         .name = (char *)"vm", .hosts = all, .nhosts = n, .standby_peers = 2};
     struct peers *p;
@@ -53,7 +56,10 @@ test_peers_few_at_a_time_are_asked_while_none_is_ready(void **state)
     static char name[MANY][2];
     struct config_host many[MANY];
     const struct config_host *all[MANY];
-    struct config config = {.hosts = many, .nhosts = MANY, .self = many};
+    struct config config = {.hosts = many,
+                            .nhosts = MANY,
+                            .self = many,
+                            .statedir = (char *)"/dev/null"};
     struct config_lun one = lun;
     struct peers *p;
 
