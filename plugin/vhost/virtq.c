@@ -54,6 +54,27 @@ virtq_locate(struct virtq *q)
     *r = (struct vring){0};
 }
 
+/* The end of the used ring.  We keep q->next there, with any features. */
+static __virtio16 *
+avail_event(const struct virtq *q)
+{
+    return (__virtio16 *)&q->ring.used->ring[q->size];
+}
+
+/* Another process has taken requests, and the VM has moved without their record.
+ *
+ * If its connection is broken, QEMU takes the used index for q->next, which is right
+ * only if requests complete in order (virtio_queue_restore_last_avail_idx()).  Their
+ * writes may also be in flight on the old host. */
+static bool
+has_lost_requests(const struct virtq *q)
+{
+    uint16_t taken = (uint16_t)(le16toh(LOAD(*avail_event(q))) - q->used);
+    uint16_t offered = (uint16_t)(le16toh(LOAD(q->ring.avail->idx)) - q->used);
+
+    return taken > 0 && taken <= offered;
+}
+
 static int
 newest_first(const void *a, const void *b, void *counters)
 {
@@ -103,7 +124,10 @@ virtq_start(struct virtq *q, struct virtq_record *record)
     q->used = q->announced = le16toh(LOAD(q->ring.used->idx));
     /* A predecessor may have died between a completion and its log entry. */
     guest_log(q->guest, q->used_log_address, 6 + 8 * (uint64_t)q->size);
-    if (record)
+    if ((!record || !record->version) && has_lost_requests(q))
+        fail(q, "the VM has moved while its old plugin had requests in flight, "
+                "and neither that plugin nor its keeper was running");
+    else if (record)
         recover(q);
     return 0;
 }
@@ -136,6 +160,17 @@ count_available(const struct virtq *q)
     return (uint16_t)(le16toh(LOAD(q->ring.avail->idx)) - q->next);
 }
 
+static void
+publish_next(struct virtq *q)
+{
+    __virtio16 *event = avail_event(q);
+
+    if (LOAD(*event) == htole16(q->next))
+        return;
+    STORE(*event, htole16(q->next));
+    log_used(q, event, sizeof *event);
+}
+
 bool
 virtq_drain(struct virtq *q)
 {
@@ -153,12 +188,7 @@ next_head(struct virtq *q, uint16_t *head)
     uint16_t n = count_available(q);
 
     if (n == 0 && q->event_index) {
-        __virtio16 *event = (__virtio16 *)&q->ring.used->ring[q->size];
-
-        if (LOAD(*event) != htole16(q->next)) {
-            STORE(*event, htole16(q->next));
-            log_used(q, event, sizeof *event);
-        }
+        publish_next(q);
         n = count_available(q);
     }
     if (n > q->size)
@@ -243,6 +273,7 @@ virtq_take(struct virtq *q, uint16_t head)
         NOTE(q->record->heads[head].counter, q->counter++);
         NOTE(q->record->heads[head].in_flight, 1);
     }
+    publish_next(q);
 }
 
 /* ---- giving back --------------------------------------------------------- */

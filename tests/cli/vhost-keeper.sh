@@ -105,6 +105,28 @@ check "the keeper frees its memory" eventually holds_nothing keeper-a-vm
 serve "vhost-offset = 32M"
 check "and the write is not sent" guest 'assert VM().read(0, 512) == b"\4" * 512'
 
+# A new QEMU has no record of the requests in flight, and begins at the used index.
+move='
+def move():
+    vm.s.close()
+    vm.record = (b"", [])
+    vm.connect()
+vm = VM()'
+check "a VM that moves without its plugin keeps a request that nobody has taken" guest "$move"'
+assert vm.read(0, 512) and vm.ask(11, bytes(8))
+vm.send(2, OUT, 0, 512)
+move()
+assert vm.wait(2) == OK'
+check "but if one was in flight, its queue stops instead of repeating another" guest "$move"'
+array("rule name=moved op=write lba=65536 hold=before count=1")
+vm.send(0, OUT, 0, 512)
+until(lambda: array("held moved") == "1")
+vm.send(2, IN, MIB, 512)
+assert vm.wait(2) == OK
+move()
+assert vm.is_silent() and vm.index(0, USED) == 1
+array("release moved")'
+
 check "a message may come in pieces" guest '
 vm = VM()
 vm.s.send(struct.pack("III", 11, 1, 8))
