@@ -139,12 +139,13 @@ on b undefine vm7
 check "an offline migration succeeds" migrate --offline --persistent
 check "the next start waits too" refused b
 
-check_fails "h2 is silent: a live migration is refused" 'h2 has left writes' migrate --live
-is "and the VM keeps running" "$(on a domstate vm7)" running
-sed -i 's/exit 1/exit 0/' "$dir/bin/detourctl"
-check "it migrates when nobody is silent" migrate --live
-sed -i 's/exit 0/exit 1/' "$dir/bin/detourctl"
+check "h2 is silent: the VM still migrates live" migrate --live
 is "and runs there" "$(on b domstate vm7)" running
+back() { on b migrate vm7 --live --desturi "$(uri a)" --migrateuri "unix://$dir/migration"; }
+check "and back" back
+on a metadata vm7 urn:example --key other --set '<note>kept</note>' --live >/dev/null
+check "and there again, with metadata of its own" migrate --live --persistent
+check "which it keeps" grep kept <(on b metadata vm7 urn:example)
 check "it is killed" on b destroy vm7
 check "and does not start anew there" refused b
 tap_end

@@ -125,8 +125,19 @@ PVE_MIGRATED_FROM=h3 proxmox "a live migration is let through" 0 '^$'
 for phase in post-start pre-stop post-stop; do
     proxmox "$phase is let through" 0 '^$' $phase
 done
-libvirt "a migration begins, and fails" 0 '^$' migrate
-libvirt "the next start is not let through" 1 'is not started'
+vm_xml="<domain type='kvm'>
+  <name>vm7</name>
+  <metadata>
+  </metadata>
+  <devices><disk type='vhostuser'><source type='unix' path='/run/vm7.vhost'/></disk></devices>
+</domain>"
+stamp() { "$dir/hook" vm7 migrate begin - <<<"$vm_xml" >"$dir/stamped"; }
+stamp
+XML=$(<"$dir/stamped") libvirt "a live migration is let through" 0 '^$'
+stamp
+XML=$vm_xml libvirt "one that fails lets no start through" 1 'is not started'
+sleep 2
+XML=$(<"$dir/stamped") libvirt "nor does an old stamp" 1 'is not started'
 for operation in start started stopped release reconnect attach; do
     libvirt "$operation is let through" 0 '^$' $operation
 done
