@@ -34,6 +34,7 @@ static const char *const names[RULE_COUNT] = {
     [RULE_KEY_ORDER] = "key-order",
     [RULE_GONE_FENCE] = "gone-fence",
     [RULE_LIFE] = "life",
+    [RULE_PENDING] = "pending",
     [RULE_LEFT_BEHIND] = "left-behind",
     [RULE_PATH_FENCE] = "path-fence",
     [RULE_DEVICE_LOCKS] = "device-locks",

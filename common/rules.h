@@ -73,6 +73,8 @@ enum rule {
     RULE_GONE_FENCE,
     /* "life": only heartbeats that prove an unbroken life spare a silent host */
     RULE_LIFE,
+    /* "pending": a VM also waits for the older writes of hosts that respond */
+    RULE_PENDING,
     /* "left-behind": a proxy that holds a departed client's writes has its own
      * host fenced */
     RULE_LEFT_BEHIND,

@@ -9,9 +9,11 @@
 #include <errno.h>
 #include <stdatomic.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/file/ballast.h"
+#include "common/file/pending.h"
 #include "common/clock.h"
 #include "common/link/export.h"
 #include "common/log.h"
@@ -243,6 +245,21 @@ share_writes(struct share *s)
         "register_failed", (int)st.serve.register_failed);
 }
 
+/* Both processes round their times to milliseconds. */
+static void
+add_pending(const struct server *s, const char *lun, json_t *report)
+{
+    char client[PENDING_NAME_MAX];
+    uint64_t since_ms = pending_oldest(s->config->rundir, lun, client);
+    uint64_t now_ms = clock_real_ms() + 2;
+
+    if (since_ms)
+        json_object_set_new(
+            report, "pending",
+            json_pack("{s:o, s:f}", "client", report_text(client), "age_s",
+                      (double)(now_ms - MIN(since_ms, now_ms)) / 1000));
+}
+
 void
 status_writes(struct server *s, const char *lun, char *text)
 {
@@ -252,6 +269,8 @@ status_writes(struct server *s, const char *lun, char *text)
     json_auto_t *all =
         json_pack("{s:s, s:[o*]}", "host", s->config->self->name, "luns", one);
 
+    if (all && one)
+        add_pending(s, lun, one);
     if (all && shutdown_phase(s->config->rundir) != SHUTDOWN_NONE)
         json_object_set_new(one, "shutting_down", json_true());
     if (print_answer(all, failed, text) > EXPORT_NAME_MAX &&

@@ -51,7 +51,8 @@ unsigned status_handle(void *opaque, const char *method, const char *path,
  * Here and in /status, a LUN also has the fields of share_carried_report.
  * Sessions are summed by host.  luns is empty if the LUN is not served here.
  * If the text does not fit, sessions is missing, which no reader takes for
- * none.  The LUN also has "shutting_down": true while this host does.
+ * none.  The LUN also has "shutting_down": true while this host does, and
+ * "pending": {"client", "age_s"} while pending_oldest finds a write.
  *
  * shapes:  text has room for EXPORT_NAME_MAX + 1 bytes; it is left empty if
  *          memory runs out

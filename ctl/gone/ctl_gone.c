@@ -28,6 +28,8 @@
 #define ASK_INTERVAL_S 1
 /* A busy client has sent something new by then. */
 #define ASK_SOON_US 50000
+/* A busy host is asked again so often, each time after twice the pause. */
+#define BUSY_TRIES 3
 /* A proxy that has not answered anew by then is told as silent. */
 #define FRESH_MS (PICTURE_SILENT_MS + 1000)
 /* Management controllers are slow, and not to be asked each second. */
@@ -183,6 +185,19 @@ is_absent(const struct inquiry *q, const struct gone_answer *own,
     return true;
 }
 
+/* luns has room for all; returns the number in use. */
+static size_t
+list_luns(const struct inquiry *q, const char **luns)
+{
+    const struct config *c = q->gone.config;
+    size_t n = 0;
+
+    for (size_t i = 0; i < c->nluns; i++)
+        if (gone_concerns(&q->gone, &c->luns[i]))
+            luns[n++] = c->luns[i].name;
+    return n;
+}
+
 /* proxies has room for all hosts; returns the number in use. */
 static size_t
 ask_proxies(const struct inquiry *q, struct ctl_proxy *proxies)
@@ -191,11 +206,8 @@ ask_proxies(const struct inquiry *q, struct ctl_proxy *proxies)
     FREED const char **luns = text_array(c->nluns, sizeof *luns);
     struct ctl_proxy own = {.host = c->self};
     struct gone_answer *known;
-    size_t nluns = 0, n = 0;
+    size_t nluns = list_luns(q, luns), n = 0;
 
-    for (size_t i = 0; i < c->nluns; i++)
-        if (gone_concerns(&q->gone, &c->luns[i]))
-            luns[nluns++] = c->luns[i].name;
     if (is_asked(q, c->self))
         ask_own_proxy(c, &own);
     /* Only the first round is short.  If it fails, that host may matter. */
@@ -274,13 +286,50 @@ parse_answer(struct ctl_proxy *p)
     return answer;
 }
 
+/* A busy host always has a write that is older than the question.  The next round
+ * would wait for the silent hosts again, so only such hosts are asked once more.
+ *
+ * answers: by host; the new ones replace them
+ * returns: whether there was such a host */
+static bool
+ask_busy_again(const struct inquiry *q, struct gone_word *words,
+               struct gone_answer **answers, unsigned pause_us)
+{
+    const struct config *c = q->gone.config;
+    FREED const char **luns = text_array(c->nluns, sizeof *luns);
+    struct ctl_proxy busy[CONFIG_HOSTS_MAX];
+    double after_s;
+    size_t n = 0;
+
+    for (size_t i = 0; i < c->nhosts; i++)
+        if (gone_has_pending(&q->gone, &words[i]))
+            busy[n++] = (struct ctl_proxy){.host = &c->hosts[i]};
+    if (n == 0)
+        return false;
+    usleep(pause_us);
+    after_s = (double)(clock_ms() - q->began_ms) / 1000;
+    ctl_proxies_ask(c, luns, list_luns(q, luns), busy, n);
+    for (size_t i = 0; i < n; i++) {
+        size_t at = (size_t)(busy[i].host - c->hosts);
+        struct gone_answer *answer = gone_answer_parse(busy[i].answer);
+
+        json_decref(busy[i].answer);
+        if (!answer)
+            continue;
+        gone_answer_destroy(answers[at]);
+        words[at].proxy = answers[at] = answer;
+        words[at].proxy_after_s = after_s;
+    }
+    return true;
+}
+
 static json_t *
 ask_others(struct inquiry *q)
 {
     const struct config *c = q->gone.config;
     struct gone_word words[CONFIG_HOSTS_MAX];
     struct ctl_proxy proxies[CONFIG_HOSTS_MAX] = {0};
-    struct gone_answer *answers[CONFIG_HOSTS_MAX];
+    struct gone_answer *answers[CONFIG_HOSTS_MAX] = {};
     uint64_t asked_ms = clock_ms();
     double after_s = (double)(asked_ms - q->began_ms) / 1000;
     json_t *lines;
@@ -297,18 +346,22 @@ ask_others(struct inquiry *q)
     for (size_t i = 0; i < n; i++) {
         struct gone_word *w = &words[proxies[i].host - c->hosts];
 
-        answers[i] = parse_answer(&proxies[i]);
-        w->proxy = answers[i];
+        w->proxy = answers[w - words] = parse_answer(&proxies[i]);
         w->proxy_error = proxies[i].error;
         w->failed_ms = proxies[i].failed_ms;
         w->port_closed = proxies[i].port_closed;
         w->timed_out = proxies[i].timed_out;
     }
+    for (unsigned i = 0; q->rounds == 1 && i < BUSY_TRIES; i++)
+        if (!ask_busy_again(q, words, answers, ASK_SOON_US << i))
+            break;
     find_unreachable(q, proxies, n, words);
     lines = judge_answers(q, words);
     q->outlook = ctl_fence(&q->fence, &q->gone, words, asked_ms, lines);
+    if (!gone_note_pending(&q->gone, words, lines))
+        text_need(NULL);
     ctl_blocked_lift(c, lines);
-    for (size_t i = 0; i < n; i++) {
+    for (size_t i = 0; i < c->nhosts; i++) {
         gone_answer_destroy(answers[i]);
         json_decref(proxies[i].answer);
     }

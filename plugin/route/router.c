@@ -473,6 +473,8 @@ router_thread(void *opaque)
         note_wait(r, &view);
         if (r->move.act != ROUTE_DO_NOTHING)
             continue;
+        if (r->suspects.n == 0)
+            gate_forget_abandoned(&r->gate);
         router_keep_proofs(r);
         router_ask_suspects(r, &view);
         router_retry_fences(r, &view);

@@ -25,6 +25,7 @@
 
 #include <pthread.h>
 
+#include "common/file/pending.h"
 #include "common/clock.h"
 #include "common/limit.h"
 #include "common/scoped.h"
@@ -134,6 +135,7 @@ struct router {
     struct monitor *monitor;
     struct peers *peers;
     struct state_file *state_file;
+    struct pending pending;
     struct tlsdir *tls_dir;
     pthread_t thread;
     bool have_thread;

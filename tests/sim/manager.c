@@ -55,6 +55,23 @@ vm_lose_host(struct host *h, enum fault_kind how)
     }
 }
 
+/* Without settled, only gone protects the VM, and only if it reaches its old host. */
+static struct host *
+await_move(struct host *from)
+{
+    bool settles = site.settles || site.fence == FENCE_DRAIN ||
+                   story_has(NETWORK_FAULTS | PROXY_FAULTS | BIT(SHUTDOWN));
+    struct host *to;
+
+    while (settles && detourctl(from, "settled --wait 60s") != 0)
+        sleep_for(SECOND);
+    sleep_for(50 * MS);
+    for (to = host_other_than(from); !settles && !vm_may_start(to, "--any", 60);
+         to = host_other_than(from))
+        sleep_for(SECOND);
+    return to;
+}
+
 void
 vm_kill(struct host *h)
 {
@@ -64,11 +81,9 @@ vm_kill(struct host *h)
         if (v->plugin->host != h || v->killed)
             continue;
         v->killed = true;
-        if (moves)
-            while (detourctl(h, "settled --wait 60s") != 0)
-                sleep_for(SECOND);
-        sleep_for(50 * MS);
-        restart(v, moves ? host_other_than(h) : h, KILL_VM);
+        if (!moves)
+            sleep_for(50 * MS);
+        restart(v, moves ? await_move(h) : h, KILL_VM);
         return;
     }
 }

@@ -44,6 +44,8 @@
 #define REASON_MAX 512
 /* A host that has rebooted gets this long to fence its old keys itself. */
 #define OWN_FENCE_S 30
+/* A younger write is probably only slow. */
+#define STALLED_S 2
 
 enum advice {
     NO_ADVICE,
@@ -55,6 +57,7 @@ enum advice {
     WAIT_OR_UNDRAIN,
     CHECK_CONNECTION,
     RESTORE_OR_FORCE,
+    END_STALL,
 };
 
 static const char *const advice_texts[] = {
@@ -69,6 +72,8 @@ static const char *const advice_texts[] = {
     [CHECK_CONNECTION] = "check the certificates and the firewall",
     [RESTORE_OR_FORCE] = "restore that peer, or power it off and run detourctl "
                          "gone --any --force",
+    [END_STALL] = "run detourctl status on that host; if no VM was killed "
+                  "there, run detourctl gone --any --force here",
 };
 
 struct finding {
@@ -494,6 +499,60 @@ gone_lines(const struct gone *g, const struct gone_word *words)
     }
     return lines;
 }
+
+/* ---- writes of living hosts ---------------------------------------------- */
+
+/* With fence = drain, an abandoned write can stay for as long as a path is down. */
+static bool
+is_pending(const struct gone *g, const struct gone_word *w,
+           const struct gone_share *share)
+{
+    const struct config_lun *l;
+
+    if (!g->any || !share || share->pending_s <= w->proxy_after_s ||
+        !rule_kept(RULE_PENDING))
+        return false;
+    l = config_lun(g->config, share->lun);
+    return l && l->fence == CONFIG_FENCE_PR &&
+           l->reserve != CONFIG_RESERVE_NEVER;
+}
+
+bool
+gone_has_pending(const struct gone *g, const struct gone_word *w)
+{
+    for (size_t i = 0; w->proxy && i < w->proxy->nshares; i++)
+        if (is_pending(g, w, &w->proxy->shares[i]))
+            return true;
+    return false;
+}
+
+bool
+gone_note_pending(const struct gone *g, const struct gone_word *words,
+                  json_t *lines)
+{
+    JSON_EACH(line, lines) {
+        const struct config_host *h =
+            config_host(g->config, field_text(line, "peer"));
+        const struct gone_word *w = &words[h - g->config->hosts];
+        const struct gone_share *share =
+            gone_answer_share(w->proxy, field_text(line, "lun"));
+        struct finding f;
+
+        if (!field_true(line, "clear") || !is_pending(g, w, share))
+            continue;
+        f = not_clear(
+            END_STALL,
+            "a write of its plugin %s has not ended, and may be a killed VM's",
+            share->pending_client);
+        f.stale = share->pending_s < STALLED_S;
+        if (json_object_update_new(line, line_of(h->name, share->lun, &f)) < 0)
+            return false;
+        json_object_del(line, "fenced");
+    }
+    return true;
+}
+
+/* ---- the result ---------------------------------------------------------- */
 
 static bool
 all_are(const json_t *lines, const char *key, bool value)

@@ -77,6 +77,16 @@ bool gone_asks(const struct gone *g, const struct config_host *h, bool alive);
  */
 json_t *gone_lines(const struct gone *g, const struct gone_word *words);
 
+/* gone_has_pending - with g->any: does this host report a write of its own VMs that
+ * began before the question?  That VM may have been killed since.
+ *
+ * gone_note_pending - make the lines of such hosts not clear.  Call it after the
+ * fences, because a plugin sends its write again after one.  false: no memory. */
+bool gone_has_pending(const struct gone *g, const struct gone_word *w);
+[[nodiscard]] bool gone_note_pending(const struct gone *g,
+                                     const struct gone_word *words,
+                                     json_t *lines);
+
 /* gone_clear_line - a new line that is clear; NULL without memory. */
 json_t *gone_clear_line(const char *peer, const char *lun);
 

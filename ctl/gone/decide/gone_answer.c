@@ -115,6 +115,7 @@ static void
 read_share(const json_t *o, struct gone_share *s)
 {
     const json_t *status = json_object_get(o, "lun_status");
+    const json_t *pending = json_object_get(o, "pending");
     struct reader r = {};
 
     s->state = read_word(&r, o, "state");
@@ -130,6 +131,9 @@ read_share(const json_t *o, struct gone_share *s)
         s->orphans = read_number(&r, status, "orphans");
     s->id = field_text(status, "id");
     s->array = report_read_array(json_object_get(status, "array"));
+    if (pending)
+        s->pending_s = read_number(&r, pending, "age_s");
+    s->pending_client = field_text(pending, "client");
     s->absent = json_object_get(o, "absent");
     read_sessions(&r, json_object_get(o, "sessions"), s);
     read_carried(&r, o, s);

@@ -40,6 +40,9 @@ struct gone_share {
     /* Peers that carried its host's writes before a boot: gone_share_carrier. */
     const json_t *carriers;
     double quiesce_s; /* NVMe: a lost host's writes end by then; or 0 */
+    /* The oldest write of its own host's VMs that has not ended; 0: none. */
+    double pending_s;
+    const char *pending_client;
     /* Only in /status; otherwise empty. */
     const char *id;
     struct lun_array array;

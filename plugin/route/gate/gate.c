@@ -45,6 +45,44 @@ gate_fini(struct gate *g)
     pthread_mutex_destroy(&g->lock);
 }
 
+/* Of two times, where 0 is none. */
+static uint64_t
+earlier(uint64_t a_ms, uint64_t b_ms)
+{
+    return a_ms && (!b_ms || a_ms < b_ms) ? a_ms : b_ms;
+}
+
+static void
+publish_locked(struct gate *g)
+{
+    const struct gate_request *rq = TAILQ_FIRST(&g->writes);
+    uint64_t listed_ms = rq ? rq->begun_ms + rq->lag_ms : 0;
+
+    if (g->pending_ms)
+        atomic_store_explicit(g->pending_ms,
+                              earlier(listed_ms, g->abandoned_ms),
+                              memory_order_relaxed);
+}
+
+void
+gate_publish(struct gate *g, _Atomic uint64_t *pending_ms)
+{
+    SCOPED_LOCK(&g->lock);
+    g->pending_ms = pending_ms;
+    if (pending_ms)
+        g->abandoned_ms = *pending_ms;
+}
+
+void
+gate_forget_abandoned(struct gate *g)
+{
+    SCOPED_LOCK(&g->lock);
+    if (g->unfinished.writes > 0 || g->orphans.n > 0)
+        return;
+    g->abandoned_ms = 0;
+    publish_locked(g);
+}
+
 static void
 list_locked(struct gate *g, struct gate_request *rq)
 {
@@ -54,6 +92,7 @@ list_locked(struct gate *g, struct gate_request *rq)
         return;
     TAILQ_INSERT_TAIL(&g->writes, rq, write);
     rq->alone = footprint_add(&g->footprint, rq->offset, rq->count);
+    publish_locked(g);
 }
 
 static void
@@ -65,6 +104,7 @@ unlist_locked(struct gate *g, struct gate_request *rq)
         return;
     TAILQ_REMOVE(&g->writes, rq, write);
     footprint_remove(&g->footprint, rq->offset, rq->count);
+    publish_locked(g);
 }
 
 static bool
@@ -310,8 +350,10 @@ leave_locked(struct gate *g, struct gate_request *rq, bool dirty)
     INVARIANT(rq->inside && rq->route.serial == g->route.serial);
     rq->inside = false;
     g->unfinished.writes += dirty;
-    if (dirty)
+    if (dirty) {
         keep_orphan_locked(g, rq);
+        g->abandoned_ms = earlier(g->abandoned_ms, rq->begun_ms + rq->lag_ms);
+    }
     if (--g->inside > 0)
         return;
     pthread_cond_broadcast(&g->drained);

@@ -120,6 +120,8 @@ struct gate {
     uint64_t longest_wait_ms; /* of any request, ever */
     uint64_t recent_wait_ms;  /* gate_take_wait_ms */
     unsigned long answered;
+    _Atomic uint64_t *pending_ms; /* gate_publish; or NULL */
+    uint64_t abandoned_ms; /* the same time of the abandoned writes; or 0 */
     struct footprint footprint; /* of writes */
     /* Written under lock, and read without it.  footprint and padding keep them out
      * of the cache lines that each request changes. */
@@ -184,6 +186,15 @@ void gate_release(struct gate *g, struct gate_request *rq);
 /* gate_open_local, gate_open_peer - let requests in.  Nobody may be inside. */
 void gate_open_local(struct gate *g, uint64_t registration_no);
 void gate_open_peer(struct gate *g, int peer, struct session *session);
+
+/* gate_publish - keep in *pending_ms when the oldest write began that is listed or
+ * was abandoned (common/file/pending.h).  What it has now counts as abandoned.
+ * NULL: leave the last place alone from now on.
+ *
+ * gate_forget_abandoned - no host may hold one any more, unless the gate knows of it.
+ */
+void gate_publish(struct gate *g, _Atomic uint64_t *pending_ms);
+void gate_forget_abandoned(struct gate *g);
 
 /* gate_set_facts - for the requests that enter from now on. */
 void gate_set_facts(struct gate *g, const struct gate_facts *facts);

@@ -4,7 +4,7 @@
 # A redirected host is reset while its peer holds a write, and boots again.
 #
 # Goal: the VM hook waits for that write whether or not the host responds.  A
-# live redirected host, and one that booted without paths, block no start.
+# healthy redirected host, and one that booted without paths, block no start.
 # Timeline: b is redirected through c; the target holds its write; b loses power
 # and boots without paths; c's proxy is replaced; the write ends; a VM starts.
 
@@ -45,8 +45,9 @@ check "an idle redirected host blocks no start" any_says 0 '^all clear'
 hold_write old medium '' max=1
 vm b write old 0 O
 caught old || lab_failed "$GHOST_WHY"
-check "nor does a live one whose write hangs" any_says 0 '^all clear'
-check "not on its peer either" any_says 0 '^all clear' c
+check "one whose write hangs does, since its VM may have been killed" \
+    any_says 1 'peer b, lun disk: not clear: a write of its plugin'
+check "a start on that host itself does not wait" any_says 0 '^all clear' b
 
 # b's new kernel does not reset the old connections, so c has to go by silence.
 power_off b

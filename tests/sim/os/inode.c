@@ -2,6 +2,7 @@
 /* The contents and locks of local files. */
 #include <fcntl.h>
 #include <sys/file.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "tests/sim/host.h"
@@ -23,7 +24,8 @@ inode_create(mode_t mode)
 static void
 set_size(struct inode *i, off_t size)
 {
-    i->data = resize(i->data, (size_t)size);
+    if (size != i->st.st_size) /* it may be mapped */
+        i->data = resize(i->data, (size_t)size);
     if (size > i->st.st_size)
         memset(i->data + i->st.st_size, 0, (size_t)(size - i->st.st_size));
     i->st.st_size = size;
@@ -137,6 +139,34 @@ inode_open(struct inode *i)
     o->range_lock = F_UNLCK;
     LIST_INSERT_HEAD(&i->opened, o, entry);
     return file_install(&o->file, &type);
+}
+
+/* Of the product's mappings of files.  Those keep their size. */
+static struct mapping {
+    struct mapping *next;
+    void *at;
+} *mappings;
+
+REPLACE(void *, mmap, void *at, size_t size, int access, int flags, int fd,
+        off_t offset)
+{
+    struct open_file *o = fd < 0 ? NULL : file_of(fd, &type);
+    struct mapping *m;
+
+    if (!o)
+        return fd < 0 ? mmap(at, size, access, flags, fd, offset) : MAP_FAILED;
+    m = NEW(struct mapping);
+    *m = (struct mapping){mappings, o->inode->data + offset};
+    mappings = m;
+    return m->at;
+}
+
+REPLACE(int, munmap, void *at, size_t size)
+{
+    for (const struct mapping *m = mappings; m; m = m->next)
+        if (m->at == at)
+            return 0;
+    return munmap(at, size);
 }
 
 REPLACE(int, ftruncate, int fd, off_t size)

@@ -77,6 +77,21 @@ check "gone's fence is repeated if the fencer's own disks go offline" \
     abort_ms=40000 story='cut:2/1@2+32 vanish:2@6.7+4.6 unplug:1@8.1+10'
 check "settled waits for a write that has just begun" \
     holds '!stale' seeds=20 think_ms=2000 bulk=no story='hang:1+2 kill-vm:1'
+site=(seeds=8 settles=no think_ms=100 bulk=no)
+check "without settled, the start waits for a killed VM's write" \
+    holds '!stale' "${site[@]}" story='hang:1+3 kill-vm:1@0.3'
+check "also if that write is abandoned, and is not fenced yet" \
+    holds '!stale' "${site[@]}" abort_ms=15000 story='cut:1+20 kill-vm:1@0.3'
+check "or its plugin has crashed" \
+    holds '!stale' "${site[@]}" story='hang:1+6 kill-plugin:1@0.3+3 kill-vm:1@0.4'
+check "or a peer has it" \
+    holds '!stale' "${site[@]}" story='redirect:1+12 hang:2@2+4 kill-vm:1@2.3'
+check "a plugin that has stopped in order blocks no start" \
+    holds 'start < 0.5' "${site[@]}" seeds=4 story='stop-plugin:1+10 start-vm:2@5'
+check "busy hosts delay a start by less than half a second" \
+    holds 'start < 0.5' seeds=4 think_ms=2 depth=8 io_us=60000 bulk=no story=start-vm:1@1
+check "and by as little beside a dead host" \
+    holds 'start < 3.7' seeds=2 think_ms=2 depth=8 io_us=60000 bulk=no story=vanish:1+8
 check "a killed VM's writes that wait for room in a busy device are dropped" \
     holds '!stale && !failovers' seeds=8 think_ms=500 story='burst:1@0.5+12 kill-vm:1@4'
 check "gone waits for the fence of an NVMe peer that has carried a write" \
