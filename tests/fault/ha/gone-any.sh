@@ -42,6 +42,14 @@ chmod +x "$LAB_DIR/bin/detourctl"
 { vm_open a && vm_open b && redirect b c; } || lab_failed "$GHOST_WHY"
 
 check "an idle redirected host blocks no start" any_says 0 '^all clear'
+
+pki issue --not-before "2 days ago" --not-after "1 day ago" expired "$(address a net1)" "$(address a net2)"
+sed -E "s#/a-(cert|key).pem#/expired-\1.pem#" "$LAB_DIR/a/detour.conf" >"$LAB_DIR/expired.conf"
+check_fails "with an expired certificate, a start fails at once and names the remedy" \
+    'not clear: .*renew the certificates' \
+    in_host a timeout 30 "$BUILD/detourctl" --config "$LAB_DIR/expired.conf" gone --any --wait 5m
+check_fails "it has fenced nobody" '' grep 'fenced [bc],' "$LAB_DIR/log/proxy-a"
+
 hold_write old medium '' max=1
 vm b write old 0 O
 caught old || lab_failed "$GHOST_WHY"
