@@ -25,6 +25,9 @@
 #include "proxy/share/share_fence.h"
 #include "proxy/share/share_size.h"
 
+/* A host without a key is not calm, and sends a heartbeat each second. */
+constexpr uint64_t ABSENT_MS = 3000;
+
 /* ---- out of memory ------------------------------------------------------- */
 
 static json_malloc_t allocate;
@@ -110,8 +113,27 @@ add_work(void *opaque, const struct session_client *c,
                           "bytes_written", (json_int_t)w->bytes_written));
 }
 
+/* returns: NULL if there are none */
 static json_t *
-share(struct share *s, const _Atomic uint64_t *heard_ms)
+absent(const struct server *s, const struct config_lun *l, uint64_t keyless)
+{
+    json_t *hosts = NULL;
+
+    for (size_t i = 0; i < l->nhosts; i++) {
+        const struct config_host *h = l->hosts[i];
+        uint64_t heard_ms = s->heard_ms[h - s->config->hosts];
+
+        if (!(keyless >> i & 1) || h == s->config->self ||
+            (heard_ms && clock_ms() < heard_ms + ABSENT_MS))
+            continue;
+        hosts = hosts ?: json_object();
+        json_object_set_new(hosts, h->name, json_true());
+    }
+    return hosts;
+}
+
+static json_t *
+share(const struct server *server, struct share *s)
 {
     json_t *sessions = json_array(), *clients = json_array();
     struct lun_status lun = {0};
@@ -136,7 +158,7 @@ share(struct share *s, const _Atomic uint64_t *heard_ms)
         (double)st.idle_ms / 1000, "start_waits_for",
         st.blocked[0] ? report_text(st.blocked) : NULL, "register_failed",
         (int)st.serve.register_failed, "absent",
-        share_fence_absent(s, heard_ms));
+        absent(server, share_config(s), st.keyless));
 }
 
 /* It comes last, since that is the way a write moves.
@@ -161,8 +183,7 @@ status(struct server *s, json_t **reply)
 
     for (size_t i = 0; i < s->nshares; i++)
         json_array_append_new(
-            luns,
-            with_carried(s, s->shares[i], share(s->shares[i], s->heard_ms)));
+            luns, with_carried(s, s->shares[i], share(s, s->shares[i])));
     pthread_mutex_lock(&s->lock);
     conns = s->nconns;
     draining = s->draining;

@@ -34,7 +34,8 @@ void status_init(void);
  *                           "bytes_written"}]}]}
  *
  * client and generation are null for a plain NBD client; clients has all that
- * there have been.  A LUN can also have "absent", of share_fence_absent.
+ * there have been.  A LUN can also have "absent": {HOST: true}, for the members that
+ * have stopped in order or have no key, and have not been heard lately.
  */
 unsigned status_handle(void *opaque, const char *method, const char *path,
                        const json_t *body, json_t **reply);

@@ -220,6 +220,7 @@ tell_requests(struct router *r, const struct route_view *view)
     const struct gate_facts facts = {
         .size = r->want.size,
         .stalled_ms = r->route.stalled_ms,
+        .suspects = r->suspects.n > 0,
         .fenced = suspects_always_fenced(&r->suspects),
         .failing = route_is_last_resort(&r->route_opt, view),
     };
@@ -473,8 +474,6 @@ router_thread(void *opaque)
         note_wait(r, &view);
         if (r->move.act != ROUTE_DO_NOTHING)
             continue;
-        if (r->suspects.n == 0)
-            gate_forget_abandoned(&r->gate);
         router_keep_proofs(r);
         router_ask_suspects(r, &view);
         router_retry_fences(r, &view);

@@ -160,12 +160,14 @@ publish_writes(struct router *r)
     int e = pending_open(&r->pending, r->opt.cfg->rundir, router_lun_name(r),
                          r->opt.client);
 
-    if (e < 0)
+    if (e < 0) {
         log_warning("lun %s: cannot report this plugin's writes in %s: %s; run "
                     "detourctl settled before a killed VM starts elsewhere",
                     router_lun_name(r), r->opt.cfg->rundir, strerror(-e));
-    else
-        gate_publish(&r->gate, &r->pending.own->since_ms);
+        return;
+    }
+    r->gate.pending_ms = &r->pending.own->since_ms;
+    r->gate.abandoned_ms = *r->gate.pending_ms; /* a predecessor's */
 }
 
 /* 0, or -errno and a message. */
@@ -265,7 +267,7 @@ wind_up(struct router *r, unsigned (*end_lun)(struct lun *l, uint64_t by_ms))
         orphans = end_lun(r->lun, clock_ms() + ORPHANS_MS);
     if (r->have_thread) /* what may still be in flight, for the successor */
         router_save_carrier(r, orphans > 0);
-    gate_publish(&r->gate, NULL);
+    gate_unpublish(&r->gate);
     if (r->have_thread && r->pending.own && !r->state.local &&
         r->state.npeers == 0)
         r->pending.own->since_ms = 0;

@@ -196,18 +196,6 @@ share_mark_locked(struct share *s)
 
 /* ---- the keeper -------------------------------------------------------- */
 
-/* Only the reservation keeps such a host from writing, and detourctl gone relies
- * on a recent reading to know that it has not registered since. */
-static bool
-lacks_a_key(const struct share *s, const struct lun_keys *k)
-{
-    for (size_t i = 0; i < s->config->nhosts; i++)
-        if (!key_may_write(k->keys, k->n, s->hosts->cluster_number,
-                           s->config->hosts[i]->number))
-            return true;
-    return false;
-}
-
 /* Gives the lock up for a moment: the monitor has one of its own. */
 static void
 look_locked(struct share *s, struct monitor_status *seen,
@@ -235,10 +223,11 @@ look_locked(struct share *s, struct monitor_status *seen,
     s->latency_ms = monitor_reserve_ms(seen);
     share_left_tend_locked(s, &st);
     share_carried_save_locked(s, &st);
-    share_fence_follow_locked(s, &st);
-    if ((share_find_key_locked(s, &k, SHARE_CALM_KEY_MS) &&
-         lacks_a_key(s, &k)) ||
-        n.members > 0)
+    share_fence_follow_locked(
+        s, share_find_key_locked(s, &k, SHARE_CALM_KEY_MS) ? &k : NULL);
+    /* Only the reservation keeps a host without a key from writing.  detourctl gone
+     * relies on a recent reading to know that it has not registered since. */
+    if (s->keyless || n.members > 0)
         monitor_stay_alert(s->monitor);
     *w = (struct serve_sample){
         .usable = verdict_usable(&seen->verdict) && st.known && !st.wrong_id,
@@ -471,6 +460,7 @@ share_get_status(struct share *s, struct share_status *st)
                  "no command completes; open sessions are kept");
     }
     st->drain = s->drain;
+    st->keyless = s->keyless;
     st->inherited = s->marked && !s->serve.settled;
     st->idle_ms =
         session_sweep(&s->sessions).members ? 0 : clock_ms() - s->left_ms;

@@ -126,6 +126,7 @@ struct share_status {
         inherited; /* a predecessor had sessions, whose writes may still land */
     unsigned long fences, fences_failed; /* of hosts, for others */
     bool rebooted;    /* keys of an unclean boot are not fenced */
+    uint64_t keyless; /* bit i: member i lacks key_may_write, as last seen */
     uint64_t idle_ms; /* since it last had a connection, or began */
     char blocked[CONFIG_NAME_MAX + 1]; /* of a recent share_note_start */
     struct monitor_status monitor;

@@ -26,6 +26,9 @@ struct share {
     /* the keeper's until open is set, then fixed */
     struct lun *lun;
 
+    /* by itself: share_fence_note_life, by member */
+    _Atomic uint64_t alive_real_ms[LUN_MEMBERS_MAX];
+
     /* the keeper only */
     unsigned late; /* times in a row that registering had too little time */
     uint64_t open_again_ms;
@@ -58,8 +61,7 @@ struct share {
     struct share_fence requested[SHARE_FENCES];
     struct share_fence *fencing; /* the one of them that runs, or NULL */
     uint64_t unfinished_ms[LUN_MEMBERS_MAX]; /* share_fence_host, by member */
-    uint64_t
-        alive_real_ms[LUN_MEMBERS_MAX]; /* share_fence_note_life, likewise */
+    uint64_t keyless;                        /* as in share_status */
     struct {
         uint32_t epoch;
         uint64_t seen_ms;
@@ -91,8 +93,9 @@ void share_carried_init(struct share *s);
 void share_carried_follow_locked(struct share *s);
 void share_carried_save_locked(struct share *s, const struct lun_status *st);
 
-/* share_fence_follow_locked - for the keeper: note the members' keys. */
-void share_fence_follow_locked(struct share *s, const struct lun_status *st);
+/* share_fence_follow_locked - for the keeper: note the members' keys; k is NULL
+ * without a recent reading. */
+void share_fence_follow_locked(struct share *s, const struct lun_keys *k);
 
 /* share_mark_locked - keep a file in rundir for as long as writes of sessions
  * may land.  A successor that finds it fences the host's key. */

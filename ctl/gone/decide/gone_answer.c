@@ -242,7 +242,7 @@ read_host(struct reader *r, const json_t *o, struct gone_report_host *h)
     h->fenced = read_flag(r, o, "fenced");
     h->off = field_true(o, "off");
     h->aborted = read_optional(r, o, "aborted", 0);
-    h->lost = read_optional(r, o, "lost", 0);
+    h->last = read_optional(r, o, "last", 0);
     h->alive_s = read_optional(r, o, "alive_s", INFINITY);
     h->heard_s = read_optional(r, o, "heard_s", INFINITY);
     h->unfinished_s = read_optional(r, o, "unfinished_s", INFINITY);

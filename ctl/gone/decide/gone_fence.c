@@ -18,7 +18,7 @@ struct facts {
     bool heard_here; /* lately, by the proxy of this host */
     double heard_s, alive_s, unfinished_s;
     double aborted; /* the last epoch whose abort has completed */
-    double lost;    /* on NVMe, the last one that has recently vanished */
+    double last;    /* on NVMe, the last one that it was recently seen with */
 };
 
 static const struct gone_report *
@@ -72,7 +72,7 @@ facts_of(const struct gone_view *v, size_t fencer, size_t target)
         f.was_off |= h->off && answer == last_fence(v);
         f.heard_here |= i == v->self && h->heard_s < v->quiet_s;
         f.aborted = MAX(f.aborted, h->aborted);
-        f.lost = MAX(f.lost, h->lost);
+        f.last = MAX(f.last, h->last);
         f.alive_s = MIN(f.alive_s, h->alive_s);
         f.fenced |= h->fenced;
         f.heard_s = MIN(f.heard_s, h->heard_s);
@@ -123,7 +123,7 @@ is_in_doubt(const struct gone_target *t, const struct facts *f, double fence_s)
         return false;
     if (t->cause == GONE_STUCK)
         return (t->blocks || t->epoch > 0) && t->idle_s < fence_s;
-    return f->lost > f->aborted;
+    return f->last > f->aborted;
 }
 
 /* The named hosts that cannot have sent a write since the last fence. */

@@ -65,22 +65,10 @@ publish_locked(struct gate *g)
 }
 
 void
-gate_publish(struct gate *g, _Atomic uint64_t *pending_ms)
+gate_unpublish(struct gate *g)
 {
     SCOPED_LOCK(&g->lock);
-    g->pending_ms = pending_ms;
-    if (pending_ms)
-        g->abandoned_ms = *pending_ms;
-}
-
-void
-gate_forget_abandoned(struct gate *g)
-{
-    SCOPED_LOCK(&g->lock);
-    if (g->unfinished.writes > 0 || g->orphans.n > 0)
-        return;
-    g->abandoned_ms = 0;
-    publish_locked(g);
+    g->pending_ms = NULL;
 }
 
 static void
@@ -417,6 +405,10 @@ gate_set_facts(struct gate *g, const struct gate_facts *facts)
 {
     SCOPED_LOCK(&g->lock);
     g->facts = *facts;
+    if (!facts->suspects && g->unfinished.writes == 0 && g->orphans.n == 0) {
+        g->abandoned_ms = 0;
+        publish_locked(g);
+    }
 }
 
 /* Counts all our pauses since rq began. */

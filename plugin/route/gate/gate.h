@@ -49,6 +49,7 @@ enum gate_where {
 struct gate_facts {
     uint64_t size;       /* of the LUN, bytes */
     uint64_t stalled_ms; /* since when the open route completes nothing; or 0 */
+    bool suspects;       /* a host may hold an abandoned write */
     bool failing; /* local paths fail all probes, and no peer is better */
     bool
         fenced; /* suspects_always_fenced: ranges are kept in case a fence fails */
@@ -120,8 +121,10 @@ struct gate {
     uint64_t longest_wait_ms; /* of any request, ever */
     uint64_t recent_wait_ms;  /* gate_take_wait_ms */
     unsigned long answered;
-    _Atomic uint64_t *pending_ms; /* gate_publish; or NULL */
-    uint64_t abandoned_ms; /* the same time of the abandoned writes; or 0 */
+    /* When the oldest write began that is listed or abandoned, for
+     * common/file/pending.h; or NULL.  The owner sets both before any thread runs. */
+    _Atomic uint64_t *pending_ms;
+    uint64_t abandoned_ms;      /* the same of the abandoned ones alone; or 0 */
     struct footprint footprint; /* of writes */
     /* Written under lock, and read without it.  footprint and padding keep them out
      * of the cache lines that each request changes. */
@@ -187,14 +190,8 @@ void gate_release(struct gate *g, struct gate_request *rq);
 void gate_open_local(struct gate *g, uint64_t registration_no);
 void gate_open_peer(struct gate *g, int peer, struct session *session);
 
-/* gate_publish - keep in *pending_ms when the oldest write began that is listed or
- * was abandoned (common/file/pending.h).  What it has now counts as abandoned.
- * NULL: leave the last place alone from now on.
- *
- * gate_forget_abandoned - no host may hold one any more, unless the gate knows of it.
- */
-void gate_publish(struct gate *g, _Atomic uint64_t *pending_ms);
-void gate_forget_abandoned(struct gate *g);
+/* gate_unpublish - leave *g->pending_ms alone from now on. */
+void gate_unpublish(struct gate *g);
 
 /* gate_set_facts - for the requests that enter from now on. */
 void gate_set_facts(struct gate *g, const struct gate_facts *facts);

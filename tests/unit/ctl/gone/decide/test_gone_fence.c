@@ -379,7 +379,7 @@ test_key_that_nvme_has_lost_is_no_fence(void **state)
 {
     (void)state;
     knows(0, "key", json_false());
-    knows(0, "lost", json_integer(7));
+    knows(0, "last", json_integer(7));
     assert_true(gone_fence_decide(parsed()).keyless);
     knows(1, "aborted", json_integer(7));
     assert_false(gone_fence_decide(parsed()).keyless);
