@@ -54,6 +54,7 @@ struct inquiry {
     uint64_t power_ms;            /* when switches were last asked; 0: never */
     uint64_t power_took_ms;       /* in all */
     unsigned rounds;
+    bool hurried; /* a host has missed ABSENT_MS */
     struct ctl_fence fence;
     enum ctl_fence_outlook outlook; /* after the last round */
     bool logged;                    /* that a start waits */
@@ -351,6 +352,7 @@ ask_others(struct inquiry *q)
         w->failed_ms = proxies[i].failed_ms;
         w->port_closed = proxies[i].port_closed;
         w->timed_out = proxies[i].timed_out;
+        q->hurried |= proxies[i].timed_out && proxies[i].timeout_ms;
     }
     for (unsigned i = 0; q->rounds == 1 && i < BUSY_TRIES; i++)
         if (!ask_busy_again(q, words, answers, ASK_SOON_US << i))
@@ -574,7 +576,8 @@ ask_in_time(struct inquiry *q)
             follow(q, before, lines);
         if (again && q->outlook == CTL_FENCE_OPEN)
             log_wait(q, lines);
-        soon = again && !before && q->gone.any && gone_stale(lines);
+        soon = again && !before && q->gone.any &&
+               (gone_stale(lines) || q->hurried);
         if (soon)
             usleep(ASK_SOON_US);
     } while (again && (soon || ctl_pause(ASK_INTERVAL_S)));

@@ -17,8 +17,8 @@ check "a start does not give up while no fence is possible" \
     holds '!stale && start > 30' "${site[@]}" story='cut:1+90 death:1@0.5+90 busy+60'
 check "an earlier fence does not cover a host that has registered again" \
     holds '!stale' "${site[@]}" story='isolate:3+60 start-vm:1@5 cut:3@20+40 vanish:3@20.5+40'
-check "a host that has lost only its network hardly notices cheap fences" \
-    holds '!refused && start < 3.5 && wait < 0.5' "${site[@]}" story='isolate:1+25 start-vm:2@3 start-vm:3@12'
+check "a host that has lost only its network pauses for about a second at each cheap fence" \
+    holds '!refused && start < 3.7 && wait < 1.2' "${site[@]}" story='isolate:1+25 start-vm:2@5 start-vm:3@12'
 check "costly ones are spaced out, and the next start waits" \
     holds 'fences == 1 && start > 10 && !refused && wait < 8' "${site[@]}" "${COSTLY[@]}" \
     story='isolate:1+32 start-vm:2@3 start-vm:3@17'
