@@ -28,8 +28,8 @@
 #define ASK_INTERVAL_S 1
 /* A busy client has sent something new by then. */
 #define ASK_SOON_US 50000
-/* A busy host is asked again so often, each time after twice the pause. */
-#define BUSY_TRIES 3
+/* A busy host is asked again so often; after the first time, at half that rate. */
+#define BUSY_TRIES 8
 /* A proxy that has not answered anew by then is told as silent. */
 #define FRESH_MS (PICTURE_SILENT_MS + 1000)
 /* Management controllers are slow, and not to be asked each second. */
@@ -355,7 +355,7 @@ ask_others(struct inquiry *q)
         q->hurried |= proxies[i].timed_out && proxies[i].timeout_ms;
     }
     for (unsigned i = 0; q->rounds == 1 && i < BUSY_TRIES; i++)
-        if (!ask_busy_again(q, words, answers, ASK_SOON_US << i))
+        if (!ask_busy_again(q, words, answers, ASK_SOON_US * (i ? 2 : 1)))
             break;
     find_unreachable(q, proxies, n, words);
     lines = judge_answers(q, words);
