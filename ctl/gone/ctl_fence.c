@@ -217,7 +217,9 @@ aborts_are_cheap(const struct round *r, const struct config_lun *l)
     const struct gone_share *own =
         gone_answer_share(r->words[c->self - c->hosts].proxy, l->name);
 
-    return own && quirk_cheap_abort(&own->array, own->id, c->statedir);
+    /* Over iscsi://, each fence ends with a LUN RESET. */
+    return own && config_lun_is_kernel(l) &&
+           quirk_cheap_abort(&own->array, own->id, c->statedir);
 }
 
 /* Hosts can have different timeouts, so the longest counts. */

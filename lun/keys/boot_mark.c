@@ -56,6 +56,15 @@ boot_mark_set(const char *statedir, const char *lun, const char *process)
                     lun, statedir, strerror(-err));
 }
 
+bool
+boot_mark_is_set(const char *statedir, const char *lun, const char *process)
+{
+    char path[PATH_MAX];
+
+    return path_of(path, statedir, lun, process) == 0 &&
+           access(path, F_OK) == 0;
+}
+
 void
 boot_mark_clear(const char *statedir, const char *lun, const char *process)
 {
@@ -66,16 +75,21 @@ boot_mark_clear(const char *statedir, const char *lun, const char *process)
         unlink(path);
 }
 
-/* returns: the name of the LUN's next mark that lacks boot_id, or NULL */
+enum boots {
+    OTHER_BOOTS,
+    THAT_BOOT
+};
+
+/* returns: the name of the LUN's next such mark, or NULL */
 static const char *
-next_old(DIR *dir, const char *lun, const char *boot_id)
+next_mark(DIR *dir, const char *lun, enum boots which, const char *boot_id)
 {
     size_t len = strlen(lun);
 
     for (const struct dirent *e; (e = readdir(dir));)
         if (strncmp(e->d_name, lun, len) == 0 &&
             fnmatch("@*.*.boot", e->d_name + len, 0) == 0 &&
-            !strstr(e->d_name, boot_id))
+            which == (strstr(e->d_name, boot_id) ? THAT_BOOT : OTHER_BOOTS))
             return e->d_name;
     return NULL;
 }
@@ -88,7 +102,7 @@ any_but(const char *statedir, const char *lun, const char *boot_id)
 
     if (!dir)
         return true;
-    any = next_old(dir, lun, boot_id) != NULL;
+    any = next_mark(dir, lun, OTHER_BOOTS, boot_id) != NULL;
     closedir(dir);
     return any;
 }
@@ -118,9 +132,9 @@ process_of(const char *name, const char *lun, char process[NAME_MAX])
     return process;
 }
 
-int
-boot_mark_each_old(const char *statedir, const char *lun,
-                   int (*f)(void *opaque, const char *process), void *opaque)
+static int
+each_mark(const char *statedir, const char *lun, enum boots which,
+          int (*f)(void *opaque, const char *process), void *opaque)
 {
     char id[BOOT_ID_LEN + 1];
     char process[NAME_MAX];
@@ -132,10 +146,25 @@ boot_mark_each_old(const char *statedir, const char *lun,
     dir = opendir(statedir);
     if (!dir)
         return errno == ENOENT ? 0 : -errno;
-    for (const char *name; !err && (name = next_old(dir, lun, id));)
+    for (const char *name; !err && (name = next_mark(dir, lun, which, id));)
         err = f(opaque, process_of(name, lun, process));
     closedir(dir);
     return err;
+}
+
+int
+boot_mark_each_old(const char *statedir, const char *lun,
+                   int (*f)(void *opaque, const char *process), void *opaque)
+{
+    return each_mark(statedir, lun, OTHER_BOOTS, f, opaque);
+}
+
+int
+boot_mark_each_current(const char *statedir, const char *lun,
+                       int (*f)(void *opaque, const char *process),
+                       void *opaque)
+{
+    return each_mark(statedir, lun, THAT_BOOT, f, opaque);
 }
 
 void
@@ -147,7 +176,7 @@ boot_mark_clear_old(const char *statedir, const char *lun, const char *process)
 
     if (!dir)
         return;
-    for (const char *name; (name = next_old(dir, lun, id));)
+    for (const char *name; (name = next_mark(dir, lun, OTHER_BOOTS, id));)
         if (!process || strcmp(process_of(name, lun, owner), process) == 0)
             unlinkat(dirfd(dir), name, 0);
     closedir(dir);

@@ -10,6 +10,10 @@
 /* boot_mark_set - the mark is on disk when this returns; a failure is logged. */
 void boot_mark_set(const char *statedir, const char *lun, const char *process);
 
+/* boot_mark_is_set - has a process of this name set it since the boot? */
+bool boot_mark_is_set(const char *statedir, const char *lun,
+                      const char *process);
+
 /* boot_mark_clear - the process ends, and all its writes have ended. */
 void boot_mark_clear(const char *statedir, const char *lun,
                      const char *process);
@@ -22,11 +26,15 @@ bool boot_mark_any_old(const char *statedir, const char *lun);
 bool boot_mark_any(const char *statedir, const char *lun);
 
 /* boot_mark_each_old - call f for each mark of an earlier boot.
+ * boot_mark_each_current - the same for this boot.
  *
  * errors:  -errno, or the first result of f that is not 0 */
 int boot_mark_each_old(const char *statedir, const char *lun,
                        int (*f)(void *opaque, const char *process),
                        void *opaque);
+int boot_mark_each_current(const char *statedir, const char *lun,
+                           int (*f)(void *opaque, const char *process),
+                           void *opaque);
 
 /* boot_mark_clear_old - the keys that process had in earlier boots are fenced;
  * NULL: those of all processes. */

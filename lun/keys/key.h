@@ -14,6 +14,8 @@
 /* New epochs stay below this bit.  Those of earlier releases can pass it. */
 #define KEY_TWIN_BIT 0x400000u
 
+constexpr uint64_t KEY_SESSION_BITS = 0x800000 | KEY_TWIN_BIT;
+
 struct key {
     unsigned cluster; /* 0 to 4095 */
     unsigned host;    /* 1 to 4095 */
@@ -48,10 +50,25 @@ key_twin(uint64_t key)
     return key ^ KEY_TWIN_BIT;
 }
 
-static inline bool
-key_is_temporary(uint64_t key)
+/* key_of_session - the form in which iscsi:// registers key.  It is temporary too,
+ * which is all that 0.6.0 sees. */
+static inline uint64_t
+key_of_session(uint64_t key)
 {
-    return (key & KEY_TWIN_BIT) != 0;
+    return key | KEY_SESSION_BITS;
+}
+
+static inline bool
+key_is_of_session(uint64_t key)
+{
+    return (key & KEY_SESSION_BITS) == KEY_SESSION_BITS;
+}
+
+/* key_is_ordinary - may its abort be a complete fence?  See lun/keys/fence.h. */
+static inline bool
+key_is_ordinary(uint64_t key)
+{
+    return (key & KEY_TWIN_BIT) == 0;
 }
 
 /* key_standing - key if it is among n keys, else its twin if that is; else 0. */

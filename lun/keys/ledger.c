@@ -28,7 +28,7 @@ enum line {
     DRAWN,
     USED,
     OVER,
-    ORDERED,
+    UNUSED, /* 0; 0.6.0 then leaves older keys on dead paths */
     FIRST,
     LAST,
     PORTS,
@@ -54,7 +54,6 @@ load(int fd)
     g = (struct ledger){.drawn = lines[DRAWN],
                         .used = lines[USED],
                         .over = lines[OVER],
-                        .ordered = lines[ORDERED] != 0,
                         .first = lines[FIRST],
                         .last = lines[LAST],
                         .paths.n = n - PORTS};
@@ -65,10 +64,9 @@ load(int fd)
 static int
 save(int fd, const struct ledger *g)
 {
-    uint64_t lines[LINES_MAX] = {
-        [VERSION] = FORMAT, [DRAWN] = g->drawn,     [USED] = g->used,
-        [OVER] = g->over,   [ORDERED] = g->ordered, [FIRST] = g->first,
-        [LAST] = g->last};
+    uint64_t lines[LINES_MAX] = {[VERSION] = FORMAT, [DRAWN] = g->drawn,
+                                 [USED] = g->used,   [OVER] = g->over,
+                                 [FIRST] = g->first, [LAST] = g->last};
     char text[LINES_MAX * LINE_LEN + 1];
 
     memcpy(lines + PORTS, g->paths.ports, sizeof g->paths.ports);
@@ -110,10 +108,8 @@ load_with_epoch(int fd, const struct lun_options *opt, struct ledger *g)
     if (!epoch)
         return -errno;
     *g = load(fd);
-    if (g->drawn != key_of(opt, epoch)) {
+    if (g->drawn != key_of(opt, epoch))
         g->drawn = g->used = key_of(opt, epoch);
-        g->ordered = false;
-    }
     return 0;
 }
 
@@ -143,7 +139,7 @@ ledger_draw(const struct lun_options *opt, bool all_over, struct ledger *g)
 
 int
 ledger_seal(const struct lun_options *opt, const struct ledger_paths *paths,
-            bool ordered, struct ledger *g)
+            struct ledger *g)
 {
     SCOPED_FD fd = open_locked(opt, O_RDWR | O_CREAT);
     int err = fd < 0 ? fd : load_with_epoch(fd, opt, g);
@@ -151,7 +147,6 @@ ledger_seal(const struct lun_options *opt, const struct ledger_paths *paths,
     if (err)
         return err;
     g->used = g->first = g->last = g->drawn;
-    g->ordered = ordered;
     g->paths = *paths;
     return save(fd, g);
 }

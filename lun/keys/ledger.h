@@ -23,7 +23,6 @@ struct ledger {
     uint64_t drawn; /* the key of the last epoch */
     uint64_t used;  /* the last key that may have carried a write */
     uint64_t over;  /* no write of this or an earlier key can take effect */
-    bool ordered;   /* used was made by the rule of lun/keys/fence.h */
 
     /* Only these paths can hold a write of the keys from first to last.
      * Without any, the paths are unknown. */
@@ -65,7 +64,7 @@ int ledger_read(const struct lun_options *opt, struct ledger *g);
 
 /* ledger_seal - the drawn key is registered on these paths, and may be used. */
 [[nodiscard]] int ledger_seal(const struct lun_options *opt,
-                              const struct ledger_paths *paths, bool ordered,
+                              const struct ledger_paths *paths,
                               struct ledger *g);
 
 /* ledger_adopt - the caller will write with the used key, which another process has

@@ -7,7 +7,6 @@
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <limits.h>
-#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
@@ -15,13 +14,15 @@
 
 #include "common/file/shared.h"
 #include "common/scoped.h"
+#include "lun/keys/boot_mark.h"
 
 #define VERSION 2
 
 /* In the host's byte order.  Every version begins with the key. */
 struct stored {
     uint64_t key;
-    uint32_t version, pid;
+    uint32_t version;
+    uint32_t pid; /* of the last writer, for 0.6.0 */
 };
 
 /* Only the first write needs space.  Without it, the process counts as unmarked. */
@@ -49,6 +50,12 @@ writer_mark_get(int fd)
     return s.version == VERSION ? s.key : 0;
 }
 
+bool
+writer_mark_exists(int fd)
+{
+    return load(fd).version == VERSION;
+}
+
 void
 writer_doubt_add(struct writer_doubt *d, const struct ledger *g, uint64_t key)
 {
@@ -61,44 +68,52 @@ writer_doubt_add(struct writer_doubt *d, const struct ledger *g, uint64_t key)
         d->newest = key;
 }
 
-/* The file still names the last process that could write its mark. */
-static bool
-has_unmarked_holder(int fd, pid_t marker)
-{
-    if (marker > 0 && (kill(marker, 0) == 0 || errno != ESRCH))
-        return false;
-    return flock(fd, LOCK_SH | LOCK_NB) < 0;
-}
+struct collection {
+    const struct lun_options *opt;
+    const struct ledger *ledger;
+    struct writer_doubt *doubt;
+};
 
 static void
-collect(const char *path, const struct ledger *g, struct writer_doubt *d)
+collect(const struct collection *c, const char *path)
 {
     SCOPED_FD fd = shared_open(path, O_RDONLY, 0);
-    struct stored s;
+    struct stored s = load(fd);
 
-    if (fd < 0) {
-        writer_doubt_add(d, g, g->used);
-        return;
-    }
-    s = load(fd);
     if (s.key)
-        writer_doubt_add(d, g, s.key);
-    d->unmarked |= has_unmarked_holder(fd, (pid_t)s.pid);
+        writer_doubt_add(c->doubt, c->ledger, s.key);
+    /* A file that cannot be opened cannot be locked either. */
+    if (s.version != VERSION && flock(fd, LOCK_SH | LOCK_NB) < 0)
+        writer_doubt_add(c->doubt, c->ledger, c->ledger->used);
 }
 
-int
-writer_marks_collect(const struct lun_options *opt, const struct ledger *g,
-                     struct writer_doubt *d)
+/* That process is running, or has not stopped cleanly. */
+static int
+require_mark(void *collection, const char *process)
 {
+    const struct collection *c = collection;
+    char path[PATH_MAX];
+
+    snprintf(path, sizeof path, "%s/%s@%s.lock", c->opt->rundir, c->opt->name,
+             process);
+    SCOPED_FD fd = shared_open(path, O_RDONLY, 0);
+
+    if (strcmp(process, c->opt->process) != 0 && !writer_mark_exists(fd))
+        writer_doubt_add(c->doubt, c->ledger, c->ledger->used);
+    return 0;
+}
+
+static int
+collect_all(const struct collection *c)
+{
+    const struct lun_options *opt = c->opt;
     DIR *dir = opendir(opt->rundir);
     size_t len = strlen(opt->name);
     char own[NAME_MAX];
     char path[PATH_MAX];
 
-    if (!dir) {
-        d->unmarked = true;
+    if (!dir)
         return errno == ENOENT ? 0 : -errno;
-    }
     snprintf(own, sizeof own, "@%s.lock", opt->process);
     for (const struct dirent *e; (e = readdir(dir));) {
         if (strncmp(e->d_name, opt->name, len) != 0 ||
@@ -106,8 +121,21 @@ writer_marks_collect(const struct lun_options *opt, const struct ledger *g,
             strcmp(e->d_name + len, own) == 0)
             continue;
         snprintf(path, sizeof path, "%s/%s", opt->rundir, e->d_name);
-        collect(path, g, d);
+        collect(c, path);
     }
     closedir(dir);
     return 0;
+}
+
+/* The boot marks come last, so a mark that vanishes meanwhile is noticed. */
+int
+writer_marks_collect(const struct lun_options *opt, const struct ledger *g,
+                     struct writer_doubt *d)
+{
+    struct collection c = {opt, g, d};
+    int err = collect_all(&c);
+
+    if (err)
+        return err;
+    return boot_mark_each_current(opt->statedir, opt->name, require_mark, &c);
 }

@@ -3,7 +3,10 @@
  *
  * A process sets its mark before it writes, and clears it before it releases the
  * host's lock.  So a mark that is set while another process has that lock
- * exclusively shows a crash, or a write that Linux has failed. */
+ * exclusively shows a crash, or a write that Linux has failed.
+ *
+ * A full or emptied rundir can leave a process without a mark.  If that process runs,
+ * or has left a boot mark, it may have a write under the host's last key. */
 #ifndef DETOUR_LUN_KEYS_WRITER_MARK_H
 #define DETOUR_LUN_KEYS_WRITER_MARK_H
 
@@ -13,16 +16,17 @@
 struct writer_doubt {
     bool any;
     uint64_t oldest, newest; /* 0: the epoch was lost */
-    bool unmarked;           /* a running process has no mark */
 };
 
 /* writer_mark_set - key may have such writes; 0 clears the mark.
  * writer_mark_get - that key, or 0.
+ * writer_mark_exists - has the file a mark, even a cleared one?
  *
  * shapes:  fd is that of the lock file; to set a mark, the caller holds the lock
  */
 void writer_mark_set(int fd, uint64_t key);
 uint64_t writer_mark_get(int fd);
+bool writer_mark_exists(int fd);
 
 /* writer_doubt_add - add key, unless g shows that its writes are over. */
 void writer_doubt_add(struct writer_doubt *d, const struct ledger *g,

@@ -316,7 +316,6 @@ expect_owed_fence(const struct stored *want)
     assert_int_equal(g.drawn, want->own_key);
     assert_int_equal(g.used, want->own_key);
     assert_false(ledger_is_over(&g, want->own_key));
-    assert_int_equal(g.ordered, has_ledger);
     assert_int_equal(ledger_has_paths_of(&g, want->own_key), has_ledger);
     assert_int_equal(g.paths.n, has_ledger ? 2 : 0);
     assert_int_equal(g.paths.ports[0], has_ledger ? 0xe7ef903a32f767c2 : 0);

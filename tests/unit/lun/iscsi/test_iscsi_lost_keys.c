@@ -4,11 +4,10 @@
 #include <pthread.h>
 
 #include "lun/keys/boot_mark.h"
-#include "lun/keys/witness.h"
+#include "lun/keys/epoch.h"
 #include "tests/unit/lun/iscsi/array_san.h"
 
-#define DEVICE    "iscsi://127.0.0.2/" SAN_IQN "/1"
-#define TWO_PATHS "iscsi://127.0.0.2,127.0.0.3/" SAN_IQN "/1"
+#define DEVICE "iscsi://127.0.0.2/" SAN_IQN "/1"
 
 /* A service of a host.  It is the only member, so it reserves at once. */
 static void
@@ -86,8 +85,6 @@ test_key_of_another_process_does_not_hide_the_write(void **state)
     assert_int_equal(resets(), 0);
     assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
     assert_no_stale_write(&b);
-    register_again(&a);
-    assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
     assert_int_equal(resets(), 1);
     host_down(&a);
     host_down(&b);
@@ -115,8 +112,7 @@ proxy_starts_first(bool keys_lost)
     start(&proxy, 1, "proxy");
     register_again(&b);
     assert_no_stale_write(&b);
-    /* On this port it could end its old session only by a reset. */
-    start_on(&plugin, 1, "vm", "iscsi://127.0.0.3/" SAN_IQN "/1");
+    start(&plugin, 1, "vm");
     assert_int_equal(resets(), 0);
     host_down(&plugin);
     host_down(&proxy);
@@ -255,88 +251,6 @@ test_reset_in_place_of_an_abort_spares_a_new_key_too(void **state)
 }
 
 static void
-test_peer_that_was_stopped_notices_the_loss(void **state)
-{
-    struct host a;
-    struct host b;
-
-    (void)state;
-    leave_a_write(&b);
-    host_down(&b);
-    array_do("lose keys");
-    start(&a, 1, "proxy");
-    start(&b, 2, "proxy");
-    host_down(&b); /* the reset stays due */
-    start(&b, 2, "proxy");
-    assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
-    assert_no_stale_write(&b);
-    host_down(&b);
-    register_again(&a);
-    start(&b, 2, "proxy");
-    assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
-    assert_int_equal(resets(), 1);
-    host_down(&a);
-    host_down(&b);
-}
-
-/* As after a crash, the first process has not closed the LUN. */
-static void
-test_witnesses_are_saved_before_a_process_ends(void **state)
-{
-    struct host a;
-    struct host b;
-    struct host first;
-
-    (void)state;
-    leave_a_write(&first);
-    array_do("lose keys");
-    start(&a, 1, "proxy");
-    start(&b, 2, "vm");
-    assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
-    assert_no_stale_write(&b);
-    host_down(&a);
-    host_down(&b);
-    host_down(&first);
-}
-
-static void
-test_restarted_or_fenced_peer_needs_no_reset(void **state)
-{
-    struct host a;
-    struct host b;
-
-    (void)state;
-    leave_a_write(&b);
-    host_down(&b);
-    start(&b, 2, "proxy");
-    start(&a, 1, "proxy");
-    assert_int_equal(lun_check_registration(b.lun, soon()), 0);
-    assert_int_equal(lun_fence(a.lun, 2, soon()), 0);
-    register_again(&b);
-    assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
-    assert_no_stale_write(&b);
-    assert_int_equal(resets(), 0);
-    host_down(&a);
-    host_down(&b);
-}
-
-static void
-test_damaged_witnesses_cost_one_reset(void **state)
-{
-    struct host b;
-
-    (void)state;
-    leave_a_write(&b);
-    host_down(&b);
-    assert_int_equal(san_run("echo x >%s/t@.witnesses", b.state), 0);
-    start(&b, 2, "proxy");
-    assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
-    assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
-    assert_int_equal(resets(), 1);
-    host_down(&b);
-}
-
-static void
 test_reset_longer_than_a_fence_may_wait_is_sent_once(void **state)
 {
     struct host a;
@@ -357,146 +271,84 @@ test_reset_longer_than_a_fence_may_wait_is_sent_once(void **state)
     host_down(&b);
 }
 
-/* Host 1 is fenced just after its REGISTER.  Host 2 starts after the loss and
- * cannot notice it, like a host of an older release. */
+/* Host 2 has no record of any earlier key. */
 static void
-fence_after_register(struct host *b)
+test_host_that_is_new_to_the_lun_ends_the_write(void **state)
 {
     struct host a;
-    struct lun_options opt = host_options(&a, 1, DEVICE);
-
-    array_do("rule name=register op=pr-out sa=0 count=1 hold=after");
-    opt.process = "vm";
-    opt.probe_timeout_ms = 5000;
-    host_open(&a, &opt);
-    await(&a, st.paths_good == 1);
-    assert_int_equal(lun_register(a.lun, clock_ms() + 100), -ETIMEDOUT);
-    array_await_held("register", 1);
-    san_run("rm -rf %s", b->state);
-    start(b, 2, "proxy");
-    assert_int_equal(lun_fence(b->lun, 1, soon()), 0);
-    assert_no_stale_write(b);
-    array_do("release");
-    register_again(&a);
-    host_down(&a);
-    host_down(b);
-}
-
-static void
-test_keyless_session_ends_before_its_host_registers(void **state)
-{
     struct host b;
 
     (void)state;
     leave_a_write(&b);
     host_down(&b);
+    san_run("rm -rf %s", b.state);
     array_do("lose keys");
-    fence_after_register(&b);
-    assert_int_equal(resets(), 0);
-}
-
-/* Only the writer's key is lost, so the LUN stays reserved. */
-static void
-test_reset_comes_before_register_where_the_login_fails(void **state)
-{
-    struct host b;
-    struct lun_keys keys;
-
-    (void)state;
-    leave_a_write(&b);
-    register_again(&b);
-    assert_true(lun_get_keys(b.lun, &keys));
-    array_do("lose keys %" PRIx64, key_newest(keys.keys, keys.n, 7, 1));
-    host_down(&b);
-    array_do("rule op=abort response=5");
-    fence_after_register(&b);
-    assert_int_equal(resets(), 1);
-}
-
-/* Host 1 holds the reservation and starts first.  Every other key is new. */
-static void
-test_orderly_restart_is_not_taken_for_lost_keys(void **state)
-{
-    struct host a;
-    struct host b;
-
-    (void)state;
-    san_run("rm -rf %s/host?", dir);
-    for (int i = 0; i < 3; i++) {
-        start(&a, 1, "proxy");
-        start(&b, 2, "proxy");
-        if (i == 2)
-            assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
-        host_down(&b);
-        host_down(&a);
-        assert_int_equal(keys_over(2, 1) + keys_over(2, 2), 1);
-    }
-    assert_int_equal(resets(), 0);
-}
-
-/* The key checks of a host's monitor. */
-static void
-check_keys(struct host *h, unsigned times)
-{
-    for (unsigned i = 0; i < times; i++)
-        (void)lun_check_registration(h->lun, soon());
-}
-
-static void
-lose_keys_of_two_hosts(struct host *a, struct host *b)
-{
-    leave_a_write(b);
-    host_down(b);
-    start_on(b, 2, "proxy", TWO_PATHS);
-    start_on(a, 1, "proxy", TWO_PATHS);
-    array_do("lose keys");
-    register_again(a);
-    register_again(b);
-    await(a, st.paths_good == 2);
-    await(b, st.paths_good == 2);
-}
-
-static void
-test_one_reset_after_lost_keys_serves_all_hosts(void **state)
-{
-    struct host a;
-    struct host b;
-    struct lun_keys k;
-
-    (void)state;
-    lose_keys_of_two_hosts(&a, &b);
-    check_keys(&a, 20);
-    assert_int_equal(resets(), 0);
-    assert_int_equal(lun_fence_lost_keys(a.lun, soon()), 0);
-    assert_int_equal(array_do("held stuck"), 0);
-    check_keys(&b, 1);
-    lun_get_keys(a.lun, &k);
-    assert_true(lun_is_witness(a.lun, k.keys[0]));
-    lun_adopt_witness(b.lun, k.keys[0]);
-    array_do("rule op=reset response=05");
+    start(&a, 1, "proxy");
+    start(&b, 2, "proxy");
     assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
     assert_no_stale_write(&b);
-    assert_int_equal(resets(), 1);
     host_down(&a);
     host_down(&b);
 }
 
-static void
-test_refused_reset_makes_no_witness(void **state)
+static uint64_t
+key_of_host_1(struct host *b)
 {
-    struct lun_keys k;
+    struct lun_keys keys;
+
+    register_again(b);
+    assert_true(lun_get_keys(b->lun, &keys));
+    return key_newest(keys.keys, keys.n, 7, 1);
+}
+
+/* After a slow REGISTER, 0.6.0 can have put a live key on its list of fenced keys. */
+static void
+test_list_of_fenced_keys_is_no_evidence(void **state)
+{
+    char statedir[PATH_MAX];
+    uint64_t key;
     struct host a;
     struct host b;
 
     (void)state;
-    lose_keys_of_two_hosts(&a, &b);
-    array_do("rule op=reset response=05");
-    assert_int_equal(lun_fence_lost_keys(a.lun, soon()), -EOPNOTSUPP);
-    lun_get_keys(a.lun, &k);
-    for (size_t i = 0; i < k.n; i++)
-        assert_false(lun_is_witness(a.lun, k.keys[i]));
-    assert_int_equal(lun_fence(b.lun, 1, soon()), -EOPNOTSUPP);
+    leave_a_write(&b);
+    key = key_of_host_1(&b);
+    snprintf(statedir, sizeof statedir, "%s/host1", dir);
+    assert_int_equal(epoch_save_keys(statedir, "t", "@fenced", &key, 1), 0);
+    array_do("lose keys %" PRIx64, key);
+    start(&a, 1, "vm");
+    assert_no_stale_write(&a);
     host_down(&a);
+    host_down(&b);
+}
+
+/* The host that took its key may have died during the abort. */
+static void
+test_host_without_a_key_needs_a_receipt(void **state)
+{
+    struct host b;
+
+    (void)state;
+    leave_a_write(&b);
+    array_do("lose keys %" PRIx64, key_of_host_1(&b));
+    assert_int_equal(lun_refresh_keys(b.lun, soon()), 0);
+    assert_int_equal(resets(), 0);
+    assert_true(lun_lacks_receipt(b.lun, 1));
+    assert_int_equal(lun_fence(b.lun, 1, soon()), 0);
+    assert_no_stale_write(&b);
+    assert_false(lun_lacks_receipt(b.lun, 1));
+    host_down(&b);
+}
+
+static void
+test_fence_fails_if_the_array_refuses_the_reset(void **state)
+{
+    struct host b;
+
+    (void)state;
+    leave_a_write(&b);
+    array_do("rule op=reset response=05");
+    assert_int_equal(lun_fence(b.lun, 1, soon()), -EOPNOTSUPP);
     host_down(&b);
 }
 
@@ -534,16 +386,11 @@ main(int argc, char **argv)
         array_test(test_proxy_spares_a_plugin_that_has_started_first),
         array_test(test_host_that_registers_during_the_reset_keeps_its_key),
         array_test(test_reset_in_place_of_an_abort_spares_a_new_key_too),
-        array_test(test_peer_that_was_stopped_notices_the_loss),
-        array_test(test_witnesses_are_saved_before_a_process_ends),
-        array_test(test_restarted_or_fenced_peer_needs_no_reset),
-        array_test(test_damaged_witnesses_cost_one_reset),
         array_test(test_reset_longer_than_a_fence_may_wait_is_sent_once),
-        array_test(test_keyless_session_ends_before_its_host_registers),
-        array_test(test_reset_comes_before_register_where_the_login_fails),
-        array_test(test_orderly_restart_is_not_taken_for_lost_keys),
-        array_test(test_one_reset_after_lost_keys_serves_all_hosts),
-        array_test(test_refused_reset_makes_no_witness),
+        array_test(test_host_that_is_new_to_the_lun_ends_the_write),
+        array_test(test_list_of_fenced_keys_is_no_evidence),
+        array_test(test_host_without_a_key_needs_a_receipt),
+        array_test(test_fence_fails_if_the_array_refuses_the_reset),
         array_test(test_registering_after_lost_keys_reads_the_keys_once),
     };
 

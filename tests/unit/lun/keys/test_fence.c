@@ -10,7 +10,6 @@
 #include <errno.h>
 
 #include "lun/keys/fence.h"
-#include "lun/keys/history.h"
 
 enum {
     CLUSTER = 7,
@@ -246,63 +245,6 @@ test_TAKEN_key_that_a_rival_removes_takes_a_reset(void **state)
     assert_int_equal(next(), FENCE_RESET);
 }
 
-static void
-test_MISSING_key_that_a_rival_removed_earlier_takes_a_reset(void **state)
-{
-    (void)state;
-    new_key(H);
-    check_keys();
-    remove_key(first_of_h);
-    check_keys();
-    array.answered_ms += FENCE_MISSING_MS;
-    assert_int_equal(resets_to_fence(H), 1);
-    new_key(H);
-    assert_int_equal(resets_to_fence(H), 0);
-}
-
-static void
-test_MISSING_next_try_remembers_a_taken_key(void **state)
-{
-    (void)state;
-    new_key(H);
-    assert_int_equal(begin(H), FENCE_PREEMPT);
-    remove_key(first_of_h);
-    assert_int_equal(next(), FENCE_PREEMPT);
-    assert_int_equal(resets_to_fence(H), 1);
-}
-
-static void
-test_MISSING_one_new_key_does_not_replace_two(void **state)
-{
-    uint64_t second = new_key(H);
-
-    (void)state;
-    check_keys();
-    remove_key(first_of_h);
-    remove_key(second);
-    check_keys();
-    new_key(H);
-    assert_int_equal(resets_to_fence(H), 1);
-}
-
-static void
-test_late_older_reading_does_not_hide_a_missing_key(void **state)
-{
-    struct lun_keys older;
-
-    (void)state;
-    new_key(H);
-    older = array;
-    remove_key(first_of_h);
-    check_keys();
-    fence_follow(&memory, &older);
-    fence = (struct fence){.host = H};
-    assert_int_equal(fence_next(&fence, &memory, &array, nexus, own),
-                     FENCE_PREEMPT);
-    preempt(0);
-    assert_int_equal(next(), FENCE_RESET);
-}
-
 /* A kernel host, which comes back on both of its paths, one after the other. */
 static void
 test_key_that_was_replaced_costs_no_reset(void **state)
@@ -338,46 +280,6 @@ test_key_that_is_replaced_during_the_fence_costs_no_reset(void **state)
     }
 }
 
-/* Another peer's abort may still be waiting for the dead path. */
-static void
-test_key_that_was_replaced_on_one_path_costs_a_reset(void **state)
-{
-    (void)state;
-    register_key(first_of_h);
-    check_keys();
-    remove_key(first_of_h);
-    check_keys();
-    new_key(H);
-    assert_int_equal(resets_to_fence(H), 1);
-}
-
-/* A kernel host, whose dead path has kept an older key until it returned. */
-static void
-test_one_key_on_all_paths_replaces_several(void **state)
-{
-    uint64_t second = new_key(H);
-
-    (void)state;
-    check_keys();
-    remove_key(first_of_h);
-    remove_key(second);
-    register_key(new_key(H));
-    assert_int_equal(resets_to_fence(H), 0);
-}
-
-/* Of four paths two are dead.  H has preempted its old key there. */
-static void
-test_FEWER_host_that_is_fencing_itself_costs_a_reset(void **state)
-{
-    (void)state;
-    register_key(register_key(register_key(first_of_h)));
-    check_keys();
-    register_key(new_key(H));
-    remove_key(first_of_h);
-    check_keys();
-    assert_int_equal(resets_to_fence(H), 1);
-}
-
 /* After an outage of the array, they all do so at once. */
 static void
 test_hosts_that_fence_themselves_cost_each_other_no_reset(void **state)
@@ -389,22 +291,6 @@ test_hosts_that_fence_themselves_cost_each_other_no_reset(void **state)
     preempt(0);
     remove_key(new_key(C));
     assert_int_equal(next(), FENCE_DONE);
-}
-
-static void
-test_key_that_is_long_gone_costs_no_reset(void **state)
-{
-    uint64_t second = new_key(H);
-
-    (void)state;
-    new_key(H);
-    check_keys();
-    remove_key(first_of_h);
-    check_keys();
-    array.answered_ms += FENCE_MISSING_MS + 1000;
-    remove_key(second);
-    new_key(H);
-    assert_int_equal(resets_to_fence(H), 0);
 }
 
 static void
@@ -497,84 +383,6 @@ test_LATE_RESET_counts_only_while_the_host_has_had_no_key(void **state)
     remove_key(new_key(H));
     assert_int_equal(begin(H), FENCE_RESET);
     assert_int_not_equal(fence.reset_no, first);
-}
-
-/* ---- lost keys ---------------------------------------------------------- */
-
-static void
-test_WITNESS_first_fence_after_lost_keys_takes_a_reset(void **state)
-{
-    (void)state;
-    lose_keys();
-    new_key(H);
-    assert_int_equal(resets_to_fence(H), 1);
-    new_key(H);
-    assert_int_equal(resets_to_fence(H), 0);
-}
-
-static void
-test_DISK_WITNESS_restarted_process_notices_the_loss(void **state)
-{
-    (void)state;
-    memory = (struct fence_memory){.cluster = CLUSTER,
-                                   .witnesses = memory.witnesses};
-    lose_keys();
-    new_key(H);
-    assert_int_equal(resets_to_fence(H), 1);
-}
-
-/* B crashes and is fenced, so its own keys are no witnesses at its next start. */
-static void
-test_saved_witnesses_outlast_a_crash_of_their_host(void **state)
-{
-    uint64_t b = new_key(B), h = new_key(H), c = new_key(C);
-    const struct witnesses saved = {3, {b, h, c}};
-    const struct witnesses own_is_new = {3, {new_key(B), h, c}};
-    const struct witnesses one_more = {4, {b, h, c, new_key(C)}};
-    const struct witnesses one_is_fenced = {2, {b, c}};
-    const struct witnesses half_is_new = {3, {b, new_key(H), c}};
-
-    (void)state;
-    assert_false(witnesses_outdated(&saved, &saved, B));
-    assert_false(witnesses_outdated(&saved, &own_is_new, B));
-    assert_false(witnesses_outdated(&saved, &one_more, B));
-    assert_false(witnesses_outdated(&saved, &one_is_fenced, B));
-    assert_true(witnesses_outdated(&saved, &half_is_new, B));
-}
-
-static void
-test_reset_for_lost_keys_alone_preempts_nobody(void **state)
-{
-    (void)state;
-    assert_int_equal(resets_to_fence(0), 0);
-    lose_keys();
-    new_key(H);
-    register_key(0x1234);
-    assert_int_equal(resets_to_fence(0), 1);
-    assert_int_equal(array.n, 3);
-    assert_int_equal(resets_to_fence(H), 0);
-}
-
-static void
-test_receipt_of_another_host_saves_the_reset(void **state)
-{
-    (void)state;
-    lose_keys();
-    new_key(H);
-    register_key(witness_receipt(new_key(C)));
-    assert_int_equal(resets_to_fence(H), 0);
-}
-
-static void
-test_PAIR_receipt_that_lands_after_the_next_loss_proves_nothing(void **state)
-{
-    uint64_t key = new_key(C);
-
-    (void)state;
-    lose_keys();
-    new_key(H);
-    register_key(witness_receipt(key));
-    assert_int_equal(resets_to_fence(H), 1);
 }
 
 /* ---- between fences ----------------------------------------------------- */
@@ -871,60 +679,6 @@ test_host_that_registers_during_the_reset_gives_no_result(void **state)
 
 #define test(f) cmocka_unit_test_setup(f, setup)
 
-/* ---- a new process ------------------------------------------------------ */
-
-static void
-restart_with_two_paths(void)
-{
-    register_key(own);
-    array.answered_ms = 1000;
-    memory = (struct fence_memory){.cluster = CLUSTER};
-    check_keys();
-}
-
-static void
-test_new_process_learns_of_a_lost_registration(void **state)
-{
-    uint64_t old = new_key(H);
-    unsigned had;
-
-    (void)state;
-    check_keys();
-    remove_key(old);
-    check_keys();
-    had = history_registrations(&memory, H, 0);
-    assert_int_equal(history_registrations(&memory, H, FENCE_MISSING_MS + 1),
-                     0);
-    restart_with_two_paths();
-    assert_true(history_is_short(&memory, H));
-    history_recall(&memory, H, had);
-    assert_false(history_is_short(&memory, H));
-    assert_int_equal(resets_to_fence(H), 1);
-}
-
-static void
-test_host_that_always_had_fewer_paths_costs_no_reset(void **state)
-{
-    unsigned had = history_registrations(&memory, H, 0);
-
-    (void)state;
-    restart_with_two_paths();
-    history_recall(&memory, H, had);
-    assert_int_equal(resets_to_fence(H), 0);
-}
-
-static void
-test_only_a_new_process_asks_and_only_about_fewer_paths(void **state)
-{
-    (void)state;
-    register_key(new_key(C));
-    restart_with_two_paths();
-    assert_false(history_is_short(&memory, C));
-    array.answered_ms += FENCE_MISSING_MS;
-    check_keys();
-    assert_false(history_is_short(&memory, H));
-}
-
 /* ---- readings during a slow abort --------------------------------------- */
 
 static enum fence_step
@@ -990,33 +744,72 @@ test_abort_of_a_temporary_key_is_no_fence(void **state)
 }
 
 static void
-test_only_the_promise_of_the_aborted_key_saves_a_reset(void **state)
+test_ordinary_key_beside_temporary_ones_costs_no_reset(void **state)
 {
-    uint64_t key;
+    (void)state;
+    register_key(key_twin(first_of_h + 1));
+    register_key(key_twin(first_of_h + 2));
+    assert_int_equal(resets_to_fence(H), 0);
+}
 
+/* Its host has ended the old writes itself. */
+static void
+test_ordinary_key_after_lost_keys_costs_no_reset(void **state)
+{
     (void)state;
     lose_keys();
-    key = new_key(H);
-    assert_int_equal(begin(H), FENCE_PREEMPT);
-    preempt(0);
-    fence.promise = key + 1;
-    assert_int_equal(next(), FENCE_RESET);
-    fence.promise = key;
-    fence_resume(&fence);
-    assert_int_equal(next(), FENCE_RESET);
-    fence.promise = key;
-    assert_int_equal(next(), FENCE_DONE);
+    new_key(H);
+    assert_int_equal(resets_to_fence(H), 0);
 }
 
 static void
-test_promise_does_not_make_up_for_a_missing_abort(void **state)
+test_reading_the_keys_neither_preempts_nor_resets(void **state)
 {
-
     (void)state;
+    lose_keys();
+    register_key(0x1234);
+    assert_int_equal(begin(FENCE_NO_HOST), FENCE_DONE);
+}
+
+/* ---- hosts on iscsi:// --------------------------------------------------- */
+
+static uint64_t
+new_session(unsigned host)
+{
+    return register_key(
+        key_of_session(key_pack((struct key){CLUSTER, host, ++epochs})));
+}
+
+/* That host will never have an ordinary key, and no rival has taken one. */
+static void
+test_SESSION_abort_of_all_sessions_takes_a_reset_without_a_wait(void **state)
+{
+    (void)state;
+    remove_key(first_of_h);
+    new_session(H);
+    new_session(H);
     assert_int_equal(begin(H), FENCE_PREEMPT);
-    preempt(1);
-    fence.promise = first_of_h;
+    assert_false(fence_meets_temporary_keys(&fence));
+    preempt(0);
     assert_int_equal(next(), FENCE_RESET);
+    assert_false(fence_may_have_rival(&fence));
+}
+
+static void
+test_ONE_KEY_sessions_of_the_last_release_take_a_reset(void **state)
+{
+    (void)state;
+    new_key(H);
+    assert_int_equal(resets_to_fence(H), 1);
+}
+
+/* 0.6.0 stops, and leaves the key that holds the reservation. */
+static void
+test_NO_SESSION_key_from_before_an_upgrade_saves_no_reset(void **state)
+{
+    (void)state;
+    new_session(H);
+    assert_int_equal(resets_to_fence(H), 1);
 }
 
 int
@@ -1033,15 +826,8 @@ main(void)
         test(test_key_that_stays_is_preempted_less_and_less_often),
         test(test_SAME_NEXUS_new_session_voids_what_was_done),
         test(test_TAKEN_key_that_a_rival_removes_takes_a_reset),
-        test(test_MISSING_key_that_a_rival_removed_earlier_takes_a_reset),
-        test(test_MISSING_next_try_remembers_a_taken_key),
-        test(test_MISSING_one_new_key_does_not_replace_two),
-        test(test_late_older_reading_does_not_hide_a_missing_key),
         test(test_key_that_was_replaced_costs_no_reset),
         test(test_key_that_is_replaced_during_the_fence_costs_no_reset),
-        test(test_key_that_was_replaced_on_one_path_costs_a_reset),
-        test(test_one_key_on_all_paths_replaces_several),
-        test(test_key_that_is_long_gone_costs_no_reset),
         test(test_GAP_key_that_comes_and_goes_takes_a_reset),
         test(test_GAP_host_that_replaces_its_key_hides_nothing),
         test(test_hosts_that_register_or_leave_meanwhile_cost_no_reset),
@@ -1049,12 +835,6 @@ main(void)
         test(test_RESET_LAST_key_registered_during_the_reset_stays),
         test(test_CONFIRM_keys_lost_during_the_reset_fail_the_fence),
         test(test_LATE_RESET_counts_only_while_the_host_has_had_no_key),
-        test(test_WITNESS_first_fence_after_lost_keys_takes_a_reset),
-        test(test_DISK_WITNESS_restarted_process_notices_the_loss),
-        test(test_saved_witnesses_outlast_a_crash_of_their_host),
-        test(test_reset_for_lost_keys_alone_preempts_nobody),
-        test(test_receipt_of_another_host_saves_the_reset),
-        test(test_PAIR_receipt_that_lands_after_the_next_loss_proves_nothing),
         test(test_fenced_host_costs_nothing_while_others_register),
         test(test_one_reset_fences_all_hosts_without_a_key),
         test(test_FORGET_host_that_had_a_key_since_is_fenced_again),
@@ -1076,18 +856,18 @@ main(void)
         test(test_TAKEN_result_does_not_cancel_the_reset_of_a_running_fence),
         test(test_adopted_fence_ends_like_our_own),
         test(test_host_that_registers_during_the_reset_gives_no_result),
-        test(test_FEWER_host_that_is_fencing_itself_costs_a_reset),
         test(test_hosts_that_fence_themselves_cost_each_other_no_reset),
-        test(test_new_process_learns_of_a_lost_registration),
-        test(test_host_that_always_had_fewer_paths_costs_no_reset),
-        test(test_only_a_new_process_asks_and_only_about_fewer_paths),
         test(test_preempted_key_that_returns_on_a_third_path_is_noticed),
         test(test_passing_key_of_another_host_costs_no_reset),
         test(test_passing_key_of_the_victim_costs_a_reset),
         test(test_passing_key_that_nobody_saw_costs_a_reset),
         test(test_abort_of_a_temporary_key_is_no_fence),
-        test(test_only_the_promise_of_the_aborted_key_saves_a_reset),
-        test(test_promise_does_not_make_up_for_a_missing_abort),
+        test(test_ordinary_key_beside_temporary_ones_costs_no_reset),
+        test(test_ordinary_key_after_lost_keys_costs_no_reset),
+        test(test_reading_the_keys_neither_preempts_nor_resets),
+        test(test_SESSION_abort_of_all_sessions_takes_a_reset_without_a_wait),
+        test(test_ONE_KEY_sessions_of_the_last_release_take_a_reset),
+        test(test_NO_SESSION_key_from_before_an_upgrade_saves_no_reset),
     };
 
     return cmocka_run_group_tests_name("fence", tests, NULL, NULL);

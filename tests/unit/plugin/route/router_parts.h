@@ -316,15 +316,6 @@ __wrap_monitor_read_keys(struct monitor *m)
     (void)m;
 }
 
-void __wrap_lun_adopt_witness(struct lun *l, uint64_t key);
-
-void
-__wrap_lun_adopt_witness(struct lun *l, uint64_t key)
-{
-    (void)l;
-    (void)key;
-}
-
 bool
 __wrap_lun_get_keys(struct lun *l, struct lun_keys *k)
 {

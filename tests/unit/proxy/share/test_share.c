@@ -155,15 +155,6 @@ __wrap_lun_paths_are_down(struct lun *l)
     return fake.blocked;
 }
 
-bool __wrap_lun_is_witness(struct lun *l, uint64_t key);
-
-bool
-__wrap_lun_is_witness(struct lun *l, uint64_t key)
-{
-    (void)l;
-    return key != 0;
-}
-
 bool
 __wrap_lun_has_fenced(struct lun *l, unsigned host)
 {
@@ -611,11 +602,11 @@ __wrap_lun_as_rival(struct lun *l, unsigned host, struct rival *r)
     return false;
 }
 
-int __wrap_lun_fence_lost_keys(struct lun *l, uint64_t deadline_ms);
+int __wrap_lun_refresh_keys(struct lun *l, uint64_t deadline_ms);
 
 /* As without a registration, until the fence's time is over. */
 int
-__wrap_lun_fence_lost_keys(struct lun *l, uint64_t deadline_ms)
+__wrap_lun_refresh_keys(struct lun *l, uint64_t deadline_ms)
 {
     (void)l, (void)deadline_ms;
     moved_ms += SHARE_FENCE_MS;

@@ -17,7 +17,6 @@
 #include "lun/keys/epoch.h"
 #include "common/file/hostlock.h"
 #include "lun/keys/key.h"
-#include "lun/keys/witness.h"
 #include "tests/unit/lun/block/fake_pr.h"
 #include "tests/unit/moved_clock.h"
 

@@ -70,7 +70,7 @@ test_proxy_waits_for_its_own_fence_over_several_tries(void **state)
     assert_int_equal(lun_register(l, clock_ms() + 100), -ETIMEDOUT);
     assert_int_equal(hostlock_open(&plugin, fixture_dir, NULL, "vm1", NULL), 0);
     assert_int_equal(hostlock_shared(&plugin, 0), -ETIMEDOUT);
-    assert_true(key_is_temporary(LOCKED(&fake.lock, fake.keys[1])));
+    assert_false(key_is_ordinary(LOCKED(&fake.lock, fake.keys[1])));
     assert_true(status_of(l).aborting);
     hostlock_close(&plugin);
     end_reset(false);
@@ -260,22 +260,6 @@ test_unfinished_fence_of_another_process_takes_a_reset(void **state)
     serves_with_new_key(first, old, 0, 2);
 }
 
-static void
-test_new_keys_that_another_process_followed_are_no_loss(void **state)
-{
-    struct lun *l = beside_another_host();
-    struct witnesses followed = {1, {fake.keys[3] + 1}};
-
-    (void)state;
-    fake.keys[1] = fake.keys[2] = 0;
-    fake.keys[3] = followed.keys[0];
-    assert_int_equal(witnesses_save(fixture_dir, "vm1", &followed), 0);
-    assert_int_equal(lun_register(l, soon()), 0);
-    assert_int_equal(lun_fence(l, 2, soon()), 0);
-    assert_int_equal(fake.resets, 0);
-    lun_destroy(l, soon());
-}
-
 /* ---- the order of keys -------------------------------------------- */
 
 static void
@@ -285,15 +269,6 @@ boots_without_keys(unsigned resets)
 
     fake.keys[1] = fake.keys[2] = 0;
     serves_with_new_key(map(), old, 0, resets);
-}
-
-static uint64_t
-promise_of(struct lun *l)
-{
-    struct rival r = {0};
-
-    lun_as_victim(l, &r);
-    return r.promise;
 }
 
 static void
@@ -365,25 +340,78 @@ test_old_key_of_a_dead_path_is_removed_without_an_abort(void **state)
     takes_a_new_key(l);
     assert_int_equal(fake.keys[2], 0);
     assert_int_equal(fake.aborts + fake.resets_sent, 0);
-    assert_int_equal(promise_of(l), fake.keys[1]);
+    lun_destroy(l, soon());
+}
+
+/* A peer has taken the key, and its abort may still wait for a write on sdb.  A process
+ * that has no doubt of its own must reset the LUN before it takes an ordinary key. */
+static void
+resets_before_the_next_key(const char *name)
+{
+    uint64_t old = fake.keys[1];
+
+    fake_sysfs_put("class/block/sdb/device/state", "transport-offline");
+    fake.holder = fake.keys[3];
+    fake.keys[1] = fake.keys[2] = 0;
+    fake.generation++;
+    serves_with_new_key(process(name, false), old, 0, 1);
+}
+
+static void
+test_running_process_whose_mark_was_deleted_is_a_doubt(void **state)
+{
+    struct lun *l = with_failed_write("one");
+
+    (void)state;
+    assert_int_equal(unlink(fixture_path("vm1@one.lock")), 0);
+    resets_before_the_next_key("two");
     lun_destroy(l, soon());
 }
 
 static void
-test_host_promises_nothing_while_a_process_has_no_mark(void **state)
+test_crashed_process_whose_mark_had_no_space_is_a_doubt(void **state)
 {
-    struct lun *l = beside_another_host();
-    struct hostlock old;
+    (void)state;
+    lun_destroy(with_failed_write("one"), soon());
+    assert_int_equal(truncate(fixture_path("vm1@one.lock"), 0), 0);
+    resets_before_the_next_key("two");
+}
+
+static void
+test_predecessor_whose_mark_was_deleted_is_a_doubt(void **state)
+{
+    (void)state;
+    lun_destroy(with_failed_write("proxy"), soon());
+    assert_int_equal(unlink(fixture_path("vm1@proxy.lock")), 0);
+    resets_before_the_next_key("proxy");
+}
+
+static void
+test_running_process_with_neither_mark_is_a_doubt(void **state)
+{
+    struct hostlock unmarked;
 
     (void)state;
-    assert_int_equal(hostlock_open(&old, fixture_dir, NULL, "vm1", "old"), 0);
-    assert_int_equal(hostlock_exclusive(&old, 0), 0);
-    takes_a_new_key(l);
-    assert_int_equal(promise_of(l), 0);
-    hostlock_close(&old);
-    takes_a_new_key(l);
-    assert_int_equal(promise_of(l), fake.keys[1]);
+    lun_destroy(beside_another_host(), soon());
+    assert_int_equal(
+        hostlock_open(&unmarked, fixture_dir, nullptr, "vm1", "one"), 0);
+    assert_int_equal(hostlock_exclusive(&unmarked, 0), 0);
+    resets_before_the_next_key("two");
+    hostlock_close(&unmarked);
+}
+
+static void
+test_process_that_stopped_cleanly_needs_no_mark(void **state)
+{
+    struct lun *l = process("one", false);
+
+    (void)state;
+    fake.keys[3] = key_pack((struct key){7, 2, 1});
+    assert_int_equal(lun_register(l, soon()), 0);
     lun_destroy(l, soon());
+    assert_int_equal(unlink(fixture_path("vm1@one.lock")), 0);
+    fake_sysfs_put("class/block/sdb/device/state", "transport-offline");
+    boots_without_keys(0);
 }
 
 static void
@@ -441,14 +469,17 @@ main(void)
         test(test_clean_stop_on_lio_needs_no_fence_until_the_next_start),
         test(test_stop_after_a_failed_write_of_another_process_is_not_clean),
         test(test_unfinished_fence_of_another_process_takes_a_reset),
-        test(test_new_keys_that_another_process_followed_are_no_loss),
         test(test_boot_without_a_disk_or_key_for_a_path_takes_a_reset),
         test(test_boot_with_all_paths_of_the_ledger_takes_no_reset),
         test(test_another_path_under_the_old_name_is_no_evidence),
         test(test_damaged_ledger_is_no_evidence),
         test(test_ledger_says_nothing_of_a_key_that_it_has_not_drawn),
         test(test_old_key_of_a_dead_path_is_removed_without_an_abort),
-        test(test_host_promises_nothing_while_a_process_has_no_mark),
+        test(test_running_process_whose_mark_was_deleted_is_a_doubt),
+        test(test_crashed_process_whose_mark_had_no_space_is_a_doubt),
+        test(test_predecessor_whose_mark_was_deleted_is_a_doubt),
+        test(test_running_process_with_neither_mark_is_a_doubt),
+        test(test_process_that_stopped_cleanly_needs_no_mark),
         test(test_receipt_lasts_until_its_host_has_a_key_again),
         test(test_reservation_counts_as_seen_before_the_host_has_a_key),
     };

@@ -79,20 +79,6 @@ test_slow_write_fences_the_failed_path_once(void **state)
 }
 
 static void
-test_removed_path_with_the_receipt_is_fenced(void **state)
-{
-    struct lun *l = with_failed_path();
-
-    (void)state;
-    fake.keys[2] = witness_receipt(fake.keys[1]);
-    fake_sysfs_remove("class/block/dm-0/slaves/sdb");
-    assert_int_equal(lun_check_registration(l, soon()), 0);
-    succeeds(start_write(l, 1000));
-    assert_int_equal(fake.keys[2], 0);
-    lun_destroy(l, soon());
-}
-
-static void
 sends_no_register(struct lun *l)
 {
     unsigned sent = fake.registers;
@@ -177,7 +163,7 @@ test_hung_path_fence_is_waited_for_only_briefly(void **state)
     moved_ms += 3000;
     succeeds(io);
     assert_int_equal(lun_check_registration(l, soon()), 0);
-    assert_int_equal(lun_fence_lost_keys(l, soon()), 0);
+    assert_int_equal(lun_refresh_keys(l, soon()), 0);
     assert_int_equal(fake.resets_sent, 0);
     assert_true(status_of(l).unfenced_path);
     release_aborts();
@@ -217,7 +203,7 @@ test_fenced_path_returns_without_a_reset(void **state)
     assert_int_equal(lun_check_registration(l, soon()), -EBADE);
     assert_int_equal(lun_register(l, soon()), 0);
     assert_int_equal(fake.keys[2], status_of(l).key);
-    assert_int_equal(lun_fence_lost_keys(l, soon()), 0);
+    assert_int_equal(lun_refresh_keys(l, soon()), 0);
     assert_int_equal(fake.resets_sent, 0);
     lun_destroy(l, soon());
 }
@@ -329,7 +315,6 @@ main(void)
 {
     const struct CMUnitTest tests[] = {
         test(test_slow_write_fences_the_failed_path_once),
-        test(test_removed_path_with_the_receipt_is_fenced),
         test(test_path_fence_needs_a_failed_path_the_option_and_a_proof),
         test(test_refused_path_fence_is_repeated_without_a_reset),
         test(test_unfenced_path_is_reported_until_it_returns),

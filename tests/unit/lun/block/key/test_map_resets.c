@@ -115,41 +115,6 @@ test_lost_path_of_another_array_is_not_waited_for(void **state)
 
 /* ---- resets that nobody needs ------------------------------------- */
 
-/* keyless: a nexus that has lost its key before; 0: none */
-static void
-all_hosts_take_new_keys(unsigned keyless)
-{
-    struct lun *other = beside_another_host();
-    struct lun *l = with_failed_write("no-path-fence");
-
-    assert_int_equal(lun_check_registration(other, soon()), 0);
-    lun_release(other);
-    lun_note_fence(l, LUN_FENCE_REQUESTED);
-    fake.keys[keyless] = 0;
-    fake.keys[3]++;
-    assert_int_equal(lun_register(l, clock_ms() + 60000), 0);
-    fake.keys[3]++;
-    assert_int_equal(lun_register(other, soon()), 0);
-    assert_int_equal(lun_fence_lost_keys(other, soon()), 0);
-    assert_int_equal(fake.resets_sent, 0);
-    lun_destroy(l, soon());
-    lun_destroy(other, soon());
-}
-
-static void
-test_new_keys_of_all_hosts_are_no_loss(void **state)
-{
-    (void)state;
-    all_hosts_take_new_keys(0);
-}
-
-static void
-test_new_keys_are_no_loss_if_the_last_path_had_none(void **state)
-{
-    (void)state;
-    all_hosts_take_new_keys(2);
-}
-
 static void
 test_path_that_never_had_the_key_costs_an_outage_no_reset(void **state)
 {
@@ -237,8 +202,6 @@ main(void)
         test(test_next_reset_waits_for_the_path_that_the_last_one_cost),
         test(test_path_that_stays_lost_holds_no_reset_up_for_ever),
         test(test_lost_path_of_another_array_is_not_waited_for),
-        test(test_new_keys_of_all_hosts_are_no_loss),
-        test(test_new_keys_are_no_loss_if_the_last_path_had_none),
         test(test_path_that_never_had_the_key_costs_an_outage_no_reset),
         test(test_path_that_never_had_the_key_costs_a_crash_no_new_key),
         test(test_crash_under_an_earlier_key_is_fenced_on_a_keyless_path),

@@ -27,9 +27,9 @@ test_fencing_spares_everybody_else(void **state)
     lun_destroy(c, soon());
 }
 
-/* A write on a path that has no key since is beyond PREEMPT AND ABORT. */
+/* A host takes its new key only when its old writes are over. */
 static void
-test_first_fence_after_lost_keys_takes_a_reset(void **state)
+test_fence_of_a_new_key_after_lost_keys_takes_no_reset(void **state)
 {
     struct lun *a = registered(1), *b = registered(2);
 
@@ -41,7 +41,7 @@ test_first_fence_after_lost_keys_takes_a_reset(void **state)
         assert_int_equal(lun_check_registration(b, soon()), -EBADE);
         assert_int_equal(lun_register(b, soon()), 0);
         assert_int_equal(lun_fence(a, 2, soon()), 0);
-        assert_int_equal(fake.resets, 1);
+        assert_int_equal(fake.resets, 0);
     }
     lun_destroy(a, soon());
     lun_destroy(b, soon());
@@ -106,18 +106,6 @@ b_registers_during_the_reset(struct lun *a, struct lun *b)
     assert_int_equal(fake.resets, 1);
     lun_destroy(a, soon());
     lun_destroy(b, soon());
-}
-
-static void
-test_key_registered_during_the_reset_for_lost_keys_stays(void **state)
-{
-    struct lun *a = registered(1), *b = registered(2);
-
-    (void)state;
-    fake_reset();
-    register_after_losing_the_key(a);
-    register_after_losing_the_key(b);
-    b_registers_during_the_reset(a, b);
 }
 
 static void
@@ -508,8 +496,7 @@ main(void)
 {
     const struct CMUnitTest tests[] = {
         test(test_fencing_spares_everybody_else),
-        test(test_first_fence_after_lost_keys_takes_a_reset),
-        test(test_key_registered_during_the_reset_for_lost_keys_stays),
+        test(test_fence_of_a_new_key_after_lost_keys_takes_no_reset),
         test(test_key_registered_during_the_reset_for_an_abort_stays),
         test(test_fence_fails_if_the_keys_are_lost_during_its_reset),
         test(test_simultaneous_fences_of_a_host_cost_one_abort),

@@ -78,7 +78,6 @@ keep_ledger(struct walk *w, const struct key_action *a)
         g->drawn = ++w->epoch_key;
     } else if (a->what == KEY_DO_SEAL) {
         g->used = g->first = g->last = g->drawn;
-        g->ordered = a->options & KEY_ORDERED;
         g->paths = a->paths;
     }
     w->r.doubt = (struct writer_doubt){0};
@@ -97,7 +96,7 @@ command(struct walk *w, const struct key_action *a)
     if (a->what == KEY_DO_REGISTER) {
         assert_true(w->exclusive);
         assert_int_equal(a->key & ~(uint64_t)KEY_TWIN_BIT, w->epoch_key);
-        assert_true(key_is_temporary(a->key) || !holds_a_write(w));
+        assert_true(!key_is_ordinary(a->key) || !holds_a_write(w));
         *key = a->key;
         return has;
     }
@@ -187,7 +186,7 @@ step(struct walk *w)
     if (w->m.action.what == KEY_DO_ABORT)
         assert_true(w->m.run.has_turn);
     if (w->m.action.what == KEY_DO_FENCE)
-        assert_true(w->exclusive && key_is_temporary(w->m.action.key));
+        assert_true(w->exclusive && !key_is_ordinary(w->m.action.key));
     w->r.error = answer(w, &w->m.action);
 }
 
