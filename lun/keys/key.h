@@ -64,7 +64,7 @@ key_is_of_session(uint64_t key)
     return (key & KEY_SESSION_BITS) == KEY_SESSION_BITS;
 }
 
-/* key_is_ordinary - may its abort be a complete fence?  See lun/keys/fence.h. */
+/* key_is_ordinary - may its abort be a complete fence?  See lun/fence/fence.h. */
 static inline bool
 key_is_ordinary(uint64_t key)
 {

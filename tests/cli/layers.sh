@@ -16,9 +16,10 @@ common/
 lun/disk        lun/lun.h
 lun/keys        lun/lun.h
 lun/helper      lun/disk
-lun             lun/disk lun/keys
-lun/block/      lun lun/block/ lun/disk lun/keys
-lun/iscsi       lun lun/disk lun/keys
+lun             lun/disk lun/fence lun/keys
+lun/fence       lun lun/keys
+lun/block/      lun lun/block/ lun/disk lun/fence lun/keys
+lun/iscsi       lun lun/disk lun/fence lun/keys
 lun/paths       lun/
 health/judge    lun/
 health/daemon   lun/ health/
@@ -77,7 +78,7 @@ is "no directory has more than 40 files" \
 stacks='
 lun/paths lun/open lun/block lun/block/io lun/block/watch lun/block/key \
     lun/block/disks lun/block/machine lun/block/base lun/iscsi lun/registration \
-    lun/lun_fence lun/reservation lun lun/keys lun/helper lun/disk
+    lun/fence/runner lun/reservation lun lun/fence lun/keys lun/helper lun/disk
 plugin plugin/socket plugin/ublk plugin/vhost plugin/front plugin/io plugin/route \
     plugin/route/peers plugin/route/gate plugin/route/decide plugin/incident
 ctl ctl/route ctl/lun ctl/show ctl/gone ctl/settled ctl/gone/decide ctl/init ctl/check \

@@ -5,7 +5,7 @@
 
 #include "common/link/rival.h"
 #include "lun/block/machine/machine.h"
-#include "lun/keys/fence.h"
+#include "lun/fence/fence.h"
 #include "common/file/hostlock.h"
 
 struct block;

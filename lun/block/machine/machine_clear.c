@@ -16,7 +16,7 @@
 #include <sys/param.h>
 
 #include "lun/block/machine/machine_impl.h"
-#include "lun/keys/aborts.h"
+#include "lun/fence/aborts.h"
 
 /* Between questions to a peer.  It gets so many to read the same keys as we. */
 #define ASK_AGAIN_MS   100

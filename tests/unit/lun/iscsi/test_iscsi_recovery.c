@@ -5,7 +5,7 @@
 
 #include "common/timers.h"
 #include "tests/unit/lun/iscsi/array_san.h"
-#include "lun/keys/aborts.h"
+#include "lun/fence/aborts.h"
 #include "tests/unit/moved_clock.h"
 
 #define ONE_PATH  "iscsi://127.0.0.2/" SAN_IQN "/1"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Carries out the steps of lun/keys/fence.h on either backend.
+/* Carries out the steps of lun/fence/fence.h on either backend.
  * Any thread enters here. */
 #include <errno.h>
 #include <stdlib.h>
@@ -11,8 +11,9 @@
 #include "common/log.h"
 #include "common/scoped.h"
 #include "common/thread.h"
-#include "lun/keys/fence_file.h"
-#include "lun/keys/fence_turn.h"
+#include "lun/error_text.h"
+#include "lun/fence/fence_file.h"
+#include "lun/fence/fence_turn.h"
 #include "lun/keys/notice.h"
 #include "lun/lun_impl.h"
 
@@ -117,7 +118,7 @@ lun_has_fenced(struct lun *l, unsigned host)
             fence_file_load(l->opt.rundir, l->opt.name).host == host);
 }
 
-/* An old reading proves nothing, as in lun/keys/fence_file.h. */
+/* An old reading proves nothing, as in lun/fence/fence_file.h. */
 bool
 lun_as_rival(struct lun *l, unsigned host, struct rival *r)
 {
@@ -487,8 +488,8 @@ fence_after_other_processes(struct lun *l, unsigned host, uint64_t deadline_ms)
 /* All plugins of a host ask for its fence at the same moment.  Side by side,
  * each fence would see the key vanish and reset the LUN.  In turn, the later
  * ones find the host fenced. */
-int
-lun_fence_in_turn(struct lun *l, unsigned host, uint64_t deadline_ms)
+static int
+fence_in_turn(struct lun *l, unsigned host, uint64_t deadline_ms)
 {
     bool busy;
     int err;
@@ -507,4 +508,51 @@ lun_fence_in_turn(struct lun *l, unsigned host, uint64_t deadline_ms)
     LOCKED(&l->lock, l->fencing[host] = false;
            pthread_cond_broadcast(&l->fenced));
     return err;
+}
+
+int
+lun_fence(struct lun *l, unsigned host_number, uint64_t deadline_ms)
+{
+    uint64_t begin_ms = clock_ms();
+    int err;
+
+    if (l->opt.fence == LUN_FENCE_DRAIN)
+        return -EOPNOTSUPP;
+    if (l->registration_no == 0)
+        return -EBADE;
+    if (host_number == 0 || host_number > KEY_HOST_MAX ||
+        host_number == l->opt.host_number)
+        return -EINVAL;
+    err = lun_reservation_require(l, deadline_ms);
+    if (!err)
+        err = fence_in_turn(l, host_number, deadline_ms);
+    if (!err && l->opt.reserve == LUN_RESERVE_NEVER) /* nothing restores it */
+        err = lun_reservation_require(l, deadline_ms);
+    if (err)
+        log_warning(
+            "lun %s: host %u could not be fenced: %s", l->opt.name, host_number,
+            err == -EPERM ? "the LUN is not reserved" : lun_error_text(err));
+    else
+        log_info("lun %s: host %u is fenced, in %llu ms", l->opt.name,
+                 host_number, (unsigned long long)(clock_ms() - begin_ms));
+    return err;
+}
+
+int
+lun_abort_host(struct lun *l, unsigned host_number, uint64_t deadline_ms)
+{
+    if (l->registration_no == 0)
+        return -EBADE;
+    return fence_in_turn(l, host_number, deadline_ms);
+}
+
+int
+lun_refresh_keys(struct lun *l, uint64_t deadline_ms)
+{
+    int err;
+
+    if (l->opt.fence == LUN_FENCE_DRAIN)
+        return -EOPNOTSUPP;
+    err = l->registration_no ? lun_reservation_require(l, deadline_ms) : -EBADE;
+    return err ? err : fence_in_turn(l, FENCE_NO_HOST, deadline_ms);
 }

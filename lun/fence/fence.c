@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Decides the steps of a fence. */
-#include "lun/keys/fence.h"
+#include "lun/fence/fence.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -21,7 +21,7 @@
 #ifndef DETOUR_LUN_FENCE_H
 #define DETOUR_LUN_FENCE_H
 
-#include "lun/keys/memory.h"
+#include "lun/fence/memory.h"
 
 enum fence_step {
     FENCE_PREEMPT, /* the victims; report each to fence_preempted */
@@ -80,7 +80,7 @@ enum fence_step fence_next(struct fence *f, struct fence_memory *m,
 void fence_preempted(struct fence *f, uint64_t victim, int result);
 
 /* fence_next_vanished - a victim of the last step that keys lacks, although its
- * preemption was not reported as done; or 0.  Ask lun/keys/aborts.h about it
+ * preemption was not reported as done; or 0.  Ask lun/fence/aborts.h about it
  * before fence_next.
  * fence_aborted_late - our abort of that victim has succeeded after all. */
 uint64_t fence_next_vanished(const struct fence *f,

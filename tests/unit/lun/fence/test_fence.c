@@ -9,7 +9,7 @@
 #include <cmocka.h>
 #include <errno.h>
 
-#include "lun/keys/fence.h"
+#include "lun/fence/fence.h"
 
 enum {
     CLUSTER = 7,

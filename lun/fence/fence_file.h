@@ -10,7 +10,7 @@
 #ifndef DETOUR_LUN_FENCE_FILE_H
 #define DETOUR_LUN_FENCE_FILE_H
 
-#include "lun/keys/fence.h"
+#include "lun/fence/fence.h"
 
 /* A result expires, because PRGENERATION may restart and come round again.  A
  * proxy reads the keys once a second. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Compares readings of the keys. */
-#include "lun/keys/reading.h"
+#include "lun/fence/reading.h"
 
 #include <string.h>
 

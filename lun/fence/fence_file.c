@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Each file is one line: "1 TIME HOST PRGENERATION SUM", in decimal. */
-#include "lun/keys/fence_file.h"
+#include "lun/fence/fence_file.h"
 
 #include <fcntl.h>
 #include <inttypes.h>
@@ -14,7 +14,7 @@
 #include "common/file/shared.h"
 #include "common/file/slots.h"
 #include "common/scoped.h"
-#include "lun/keys/aborts.h"
+#include "lun/fence/aborts.h"
 
 #define KIND_MAX 24
 

@@ -14,7 +14,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "lun/keys/fence_turn.h"
+#include "lun/fence/fence_turn.h"
 
 static char dir[256], path[PATH_MAX];
 static uint64_t now_ms;

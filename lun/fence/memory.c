@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Follows the readings, and keeps the results of fences. */
-#include "lun/keys/memory.h"
+#include "lun/fence/memory.h"
 
 static const struct fence_hosts nobody;
 
@@ -82,7 +82,7 @@ fence_holds(const struct fence_memory *m, unsigned host)
 /* ---- sharing a result with the host's other processes -------------------- */
 
 /* PRGENERATION identifies a reading.  This checksum only adds a guard against a
- * count that has restarted; its form is fixed by lun/keys/fence_file.h. */
+ * count that has restarted; its form is fixed by lun/fence/fence_file.h. */
 static uint64_t
 keys_sum(const struct fence_memory *m)
 {

@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "lun/keys/aborts.h"
-#include "lun/keys/fence_file.h"
+#include "lun/fence/aborts.h"
+#include "lun/fence/fence_file.h"
 
 static const struct fence_result widest = {KEY_HOST_MAX, UINT32_MAX,
                                            UINT64_MAX};

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Keeps the results of PREEMPT AND ABORT. */
-#include "lun/keys/aborts.h"
+#include "lun/fence/aborts.h"
 
 #include <errno.h>
 #include <stddef.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* Reads and writes the turn.  The file is locked only for that. */
-#include "lun/keys/fence_turn.h"
+#include "lun/fence/fence_turn.h"
 
 #include <errno.h>
 #include <signal.h>

@@ -6,7 +6,7 @@
 #ifndef DETOUR_LUN_KEYS_MEMORY_H
 #define DETOUR_LUN_KEYS_MEMORY_H
 
-#include "lun/keys/reading.h"
+#include "lun/fence/reading.h"
 
 /* Host numbers begin with 1. */
 #define FENCE_NO_HOST 0
