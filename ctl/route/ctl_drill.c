@@ -412,8 +412,8 @@ run_round(struct drill *d)
 
 /* ---- the command --------------------------------------------------------- */
 
-/* Is each fence known to need a LUN RESET?  Over iscsi:// the plugin has the
- * array's names.  quirk_plain_only means tgt, which has no PREEMPT AND ABORT. */
+/* Is each fence known to need a LUN RESET?  quirk_plain_only means tgt, which has no
+ * PREEMPT AND ABORT. */
 static bool
 fence_resets(const struct drill *d, const json_t *plugin)
 {
@@ -421,15 +421,15 @@ fence_resets(const struct drill *d, const json_t *plugin)
     const char *id = json_string_value(of_lun(d, plugin, "id"));
     uint8_t inquiry[SG_INQUIRY_LEN + 1];
 
+    if (!config_lun_is_kernel(d->lun))
+        return true;
     snprintf((char *)inquiry, sizeof inquiry, "%8s%-8.8s%-16.16s%-4.4s", "",
              field_text(a, "vendor"), field_text(a, "product"),
              field_text(a, "revision"));
-    if (config_lun_is_kernel(d->lun)) {
-        SCOPED_FD fd = open(d->lun->device, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    SCOPED_FD fd = open(d->lun->device, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 
-        if (fd >= 0)
-            sg_inquire(fd, inquiry); /* NVMe has neither that nor resets */
-    }
+    if (fd >= 0)
+        sg_inquire(fd, inquiry); /* NVMe has neither that nor resets */
     return quirk_plain_only(inquiry, SG_INQUIRY_LEN) ||
            quirk_partial_abort(inquiry, SG_INQUIRY_LEN, id ? id : "",
                                d->c->config->statedir);
@@ -465,7 +465,7 @@ plan(struct drill *d, json_t *peers)
     d->fences = field_is(reservation, "state", "reserved");
     if (d->c->dry_run || !d->fences || !fence_resets(d, plugin))
         return true;
-    fputs("On this array each fence needs a LUN RESET, which can pause the VMs "
+    fputs("On this LUN each fence needs a LUN RESET, which can pause the VMs "
           "of all hosts for 30 s or more.\n",
           stderr);
     return ctl_confirm(d->c, "Run the drill?", "run the drill") ||

@@ -110,23 +110,6 @@ recovery() {
     done
 }
 
-# A fence after the array has lost its keys.
-lost_keys() {
-    local model=lost_keys
-
-    needs lost '' WITNESS 1
-    needs lost '' DISK_WITNESS 2
-    needs lost '' CONFIRM 1
-    needs lost '' RESET_LAST 1 "a needless preemption"
-    needs lost '' RECEIPT_LAST 1
-    needs lost '' IN_PLACE 1
-    needs lost '' PAIR 1
-    needs lost '' HOLDER_STAYS 0 "a needless reset"
-    needs lost -DNO_ABORT KEYLESS_FIRST 0
-    needs lost -DRIVAL TAKEN 1
-    needs lost -DOLD_PEER END_FIRST 1
-}
-
 # What a fencer concludes from two readings of the keys.
 memory() {
     local model=memory rule
@@ -139,21 +122,7 @@ memory() {
         -DQUICK_RESTORE
 }
 
-# A key that vanished before the fence began.
-missing() {
-    local model=missing
-
-    needs missing '' MISSING 0
-    needs missing '' EACH_KEY 0
-    fails adds "missing: the key of a new session hides a lost one" -DADDS
-    needs missing -DMERGES MERGED 0 "a needless reset"
-    fails dead-path "missing: a new key misses a dead path's write" '-DMERGES -DDEAD_PATH'
-    needs missing -DOWN FEWER 0
-    needs missing -DADOPTS FIRST_READING 0
-    fails retries "missing: the next try adopts a blind result" '-DADOPTS -DRETRIES'
-}
-
-# No new key before the old writes are over.
+# Only the abort of a host's one ordinary key is a complete fence.
 key_order() {
     local model=key_order rule
 
@@ -162,9 +131,9 @@ key_order() {
         NO_GAP SAME_READING; do
         needs order "-DWITHOUT=$rule" "$rule" 2
     done
-    for rule in LEDGER_CURRENT PROMISE; do
-        needs order "-DRELEASED -DWITHOUT=$rule" "$rule" 1
-    done
+    needs sessions '-DSESSIONS -DWITHOUT=SESSION' SESSION 1
+    needs sessions '-DSESSIONS -DWITHOUT=ORDINARY' ORDINARY 1
+    needs sessions '-DSESSIONS -DUPGRADED -DWITHOUT=NO_SESSION' NO_SESSION 1
     fails late-register "order: a late REGISTER brings an old key back" -DLATE_REGISTER
 }
 
@@ -198,23 +167,13 @@ iscsi|fencing|-DISCSI -DFAULTS=${MODEL_FAULTS:-2}|no ghost, everybody is served
 conflict|fencing|-DISCSI -DFAULTS=2 -DFAILS|also if a conflict fails a write in flight
 first|first|-DFAULTS=${MODEL_FAULTS:-2}|no write is refused or stale, the LUN ends up reserved
 recovery|iscsi_recovery|-DFAULTS=3|no stale write, no reset causes another
-lost|lost_keys|-DFAULTS=3|no write survives a fence, one reset for each fault
-lost-reset|lost_keys|-DFAULTS=3 -DNO_ABORT|the same without PREEMPT AND ABORT
-lost-rival|lost_keys|-DFAULTS=3 -DRIVAL|the same while another host fences too
-lost-third|lost_keys|-DFAULTS=1 -DTHIRD|the same if another host sends the reset
-lost-replace|lost_keys|-DFAULTS=1 -DREPLACE|the same if the fencer replaces its key
-lost-orderly|lost_keys|-DFAULTS=1 -DORDERLY|an orderly restart costs no reset
-lost-old|lost_keys|-DFAULTS=3 -DOLD_PEER|a single process is safe with an old peer
 gone|gone||no write survives a start, one fence for each fault
 gone-lease|gone|-DLEASE|no write in a peer survives a lease
 memory|memory||no write survives a fence
-missing|missing||no write survives a fence
-missing-merged|missing|-DMERGES|the same if a kernel host replaces its keys by one
-missing-adopted|missing|-DADOPTS|the same while another process fences too
-missing-own|missing|-DOWN|the same while a host fences its own old key
 path|one_path||no copy survives, and no fence of the host is undone
 order|key_order|-DFAULTS=2|no old write survives a fence or a new key
-order-released|key_order|-DFAULTS=1 -DRELEASED|the same beside a process of an older release"
+sessions|key_order|-DFAULTS=3 -DSESSIONS|no old write survives the fence of a host whose keys are all temporary
+sessions-upgraded|key_order|-DFAULTS=3 -DSESSIONS -DUPGRADED|the same beside a key from before an upgrade"
 
 small() {
     local name file defines text level
@@ -233,10 +192,8 @@ small() {
     needs iscsi '-DISCSI -DFAILS' UNENDED 2
     first
     recovery
-    lost_keys
     memory
     starts
-    missing
     key_order
     one_path
     wait

@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* A host takes no new key before its old writes are over: lun/block/machine/ and
- * lun/keys/.
+/* Only the abort of a host's one ordinary key is a complete fence: lun/fence/ and
+ * lun/block/machine/.
  *
  * H has two paths.  A path can die while the array holds its write.  Two peers
  * fence H at any time.  An abort removes a key at once, and ends the writes of
- * that key's paths only when it completes.  Sets of paths are bit masks. */
+ * that key's paths only when it completes.  Sets of paths are bit masks.
+ *
+ * H is on a kernel device, and takes no new key before its old writes are over.  With
+ * -DSESSIONS it uses iscsi:// instead, and all its keys are temporary. */
 
 #ifndef FAULTS
 #define FAULTS 2
@@ -14,9 +17,10 @@
 #endif
 
 /* -DWITHOUT=NAME leaves out one of these rules. */
-mtype = { NOTHING, MARK, BOOT_MARK, LEDGER, LEDGER_FIRST, LEDGER_CURRENT, RESUME,
+mtype = { NOTHING, MARK, BOOT_MARK, LEDGER, LEDGER_FIRST, RESUME,
           TEMPORARY, UNSEAL, IN_PLACE, ABORT_ENDED, LEFTOVERS, UNBROKEN, ORDINARY,
-          COMPLETED, REQUESTED, RECEIPT_KEY, NO_GAP, SAME_READING, PROMISE };
+          COMPLETED, REQUESTED, RECEIPT_KEY, NO_GAP, SAME_READING, SESSION,
+          NO_SESSION };
 #ifndef WITHOUT
 #define WITHOUT NOTHING
 #endif
@@ -32,15 +36,23 @@ mtype = { NOTHING, MARK, BOOT_MARK, LEDGER, LEDGER_FIRST, LEDGER_CURRENT, RESUME
 #define SELF 2
 
 /* The array. */
+#ifdef SESSIONS
+byte key[2];
+#else
 byte key[2] = 2;
+#endif
+#ifdef UPGRADED
+bool old_key = true; /* an ordinary key that 0.6.0 has left on a closed session */
+#else
+bool old_key;
+#endif
 byte up = 3;      /* paths that are logged in */
 byte held;        /* paths whose write can still land */
 byte covered[3];  /* writes that a peer's or H's running abort or reset will end */
 
 /* H's files. */
 byte epoch = 1, ledger_key = 2, ledger_paths = 3;
-bool ledger_current = true; /* no older release has taken a key since */
-byte sealed = 2;            /* the key that may carry writes, or 0 */
+byte sealed = 2; /* the key that may carry writes, or 0 */
 bool doubt;
 
 /* The process of H that holds the exclusive lock. */
@@ -93,6 +105,42 @@ inline next_key(next_step)
     step = next_step; epoch++; todo = up; sealed = (kept(UNSEAL) -> 0 : sealed)
 }
 
+/* The array loses its keys, or a fencer dies during its abort. */
+#define lose_keys faults && newest -> faults--; key[0] = 0; key[1] = 0; old_key = false
+
+#ifdef SESSIONS
+/* Each path is a session.  It registers at any time, with a key of its own. */
+inline session_events(p)
+{
+    if
+    :: !has(given, p) ->
+       given = given | 1 << p; epoch++; register(p, 2 * epoch + kept(SESSION))
+    :: faults && has(up, p) && key[p] ->
+       faults--; up = up & ~(1 << p); held = held | 1 << p
+    /* The other session aborts a dead one. */
+    :: !has(up, p) && key[p] && has(up, 1 - p) && key[1 - p] ->
+       covered[SELF] = held & 1 << p; key[p] = 0
+    fi
+}
+
+active proctype world()
+{
+end:
+    do
+    :: atomic { lose_keys }
+    od
+}
+
+active proctype host()
+{
+end:
+    do
+    :: atomic { session_events(0) }
+    :: atomic { session_events(1) }
+    :: atomic { covered[SELF] -> end_writes(covered[SELF]) }
+    od
+}
+#else
 /* Linux sends a write on any path, and the array accepts it under any key. */
 inline path_events(p)
 {
@@ -114,25 +162,16 @@ end:
     do
     :: atomic { path_events(0) }
     :: atomic { path_events(1) }
-    /* The array loses its keys, or a fencer dies during its abort. */
-    :: atomic { faults && newest -> faults--; key[0] = 0; key[1] = 0 }
+    :: atomic { lose_keys }
     /* A process of H crashes, or gives up waiting. */
     :: atomic { faults -> faults--; unlock(); doubt = kept(MARK) }
     /* H loses power.  After the boot, Linux has no disk for a dead path. */
     :: atomic { faults ->
            faults--; unlock(); sealed = 0; doubt = kept(BOOT_MARK);
            ledger_paths = (kept(LEDGER) -> ledger_paths : up) }
-#ifdef RELEASED
-    /* A process of an older release takes a key without evidence. */
-    :: atomic { step == IDLE && epoch < EPOCHS && up ->
-           epoch++; sealed = 2 * epoch; ledger_current = false;
-           if :: has(up, 0) -> register(0, sealed) :: else fi;
-           if :: has(up, 1) -> register(1, sealed) :: else fi }
-#endif
     od
 }
 
-#define ledger_valid (ledger_current || !kept(LEDGER_CURRENT))
 #define new_key (2 * epoch + (step == TO_TEMPORARY && kept(TEMPORARY)))
 #define leftover(p) (key[p] && key[p] != new_key && kept(LEFTOVERS))
 
@@ -152,16 +191,16 @@ active proctype host()
 end:
     do
     /* Evidence that needs no command.  If the key is still sealed, H resumes. */
-    :: atomic { step == IDLE && doubt && ledger_valid &&
+    :: atomic { step == IDLE && doubt &&
                 (all_up(ledger_paths) || (!kept(RESUME) && paths_of(ledger_key))) ->
            end_doubt() }
-    :: atomic { doubt && ledger_valid && receipt &&
+    :: atomic { doubt && receipt &&
                 (receipt >= ledger_key || !kept(RECEIPT_KEY)) -> end_doubt() }
     :: atomic { doubt && proof -> end_doubt() }
 
     :: atomic { step == IDLE && doubt && up && epoch < EPOCHS ->
            next_key(TO_TEMPORARY);
-           unreplaced = paths_of(ledger_key); was_listed = unreplaced && ledger_valid }
+           unreplaced = paths_of(ledger_key); was_listed = unreplaced }
     :: atomic { has(todo, 0) -> give_key(0) }
     :: atomic { todo == 2 -> give_key(1) }
     :: atomic { step == TO_TEMPORARY && !todo ->
@@ -169,7 +208,7 @@ end:
            :: was_listed && (kept(IN_PLACE) -> !unreplaced : !paths_of(ledger_key)) ->
               end_doubt()
            /* PREEMPT AND ABORT */
-           :: ledger_valid && paths_of(ledger_key) && paths_of(new_key) ->
+           :: paths_of(ledger_key) && paths_of(new_key) ->
               covered[SELF] = held & paths_of(ledger_key); preempt(ledger_key);
               if :: kept(ABORT_ENDED) -> step = ENDING :: else -> end_doubt() fi
            /* LUN RESET */
@@ -179,7 +218,7 @@ end:
     :: atomic { step == ENDING -> end_writes(covered[SELF]); end_doubt() }
 
     :: atomic { step == IDLE && !doubt && up && epoch < EPOCHS ->
-           assert(!held); next_key(TO_ORDINARY); ledger_current = true;
+           assert(!held); next_key(TO_ORDINARY);
            if
            :: ledger_key = new_key; ledger_paths = todo
            :: !kept(LEDGER_FIRST) /* a power loss will take the update */
@@ -195,13 +234,6 @@ end:
            unlock() }
     od
 }
-
-/* Without a promise, the code falls back on the guesses of missing.pml and
- * lost_keys.pml.  Here the peer resets instead. */
-#ifdef RELEASED
-#define promised(k) (!kept(PROMISE) || (ledger_current && (k) == ledger_key))
-#else
-#define promised(k) true
 #endif
 
 #define me (_pid - 2)
@@ -221,10 +253,13 @@ active [2] proctype peer()
 
     atomic { owed[me] = held; requested = (me == 0 -> sealed : 0) };
     do
+    /* The oldest key is preempted first. */
+    :: atomic { old_key ->
+           old_key = false; aborted = (!newest || !kept(NO_SESSION) -> 2 : 0) }
     /* READ KEYS, and then PREEMPT AND ABORT, which conflicts if the key is gone. */
     :: if
-       :: atomic { key[0] -> victim = key[0] }
-       :: atomic { key[1] -> victim = key[1] }
+       :: atomic { key[0] && !old_key -> victim = key[0] }
+       :: atomic { key[1] && !old_key -> victim = key[1] }
        fi;
        if
        :: atomic { !paths_of(victim) -> victim = 0 }
@@ -234,18 +269,16 @@ active [2] proctype peer()
               receipt = (kept(COMPLETED) -> receipt : requested) };
           atomic { end_writes(covered[me]);
               if
-              :: (ordinary(victim) || !kept(ORDINARY)) && promised(victim) ->
-                 aborted = max(aborted, victim)
+              :: ordinary(victim) || !kept(ORDINARY) -> aborted = max(aborted, victim)
               :: else -> changed[me] = true
               fi;
               victim = 0 }
        fi
-    :: atomic { !newest && aborted ->
-           complete(!changed[me] || !kept(NO_GAP) ||
-                    (ledger_current && aborted == ledger_key)) }
+    :: atomic { !newest && aborted -> complete(!changed[me] || !kept(NO_GAP)) }
     :: atomic { !newest && proof -> complete(true) }
     /* LUN RESET */
-    :: atomic { !newest && !aborted -> covered[me] = held; changed[me] = false };
+    :: atomic { !newest && !old_key && !aborted ->
+           covered[me] = held; changed[me] = false };
        atomic { end_writes(covered[me]); complete(!changed[me]) }
     od
 }

@@ -16,7 +16,7 @@ lab_enter "$@"
 LAB_LUN_CONFIG=${LAB_LUN_CONFIG/switch_limit = 0/switch_limit = 10}
 
 CTL=("$BUILD/detourctl" --config "$LAB_DIR/a/detour.conf")
-drill() { in_host a "${CTL[@]}" drill "$LAB_LUN" "$@" </dev/null; }
+drill() { in_host a "${CTL[@]}" drill --yes "$LAB_LUN" "$@" </dev/null; }
 is_calm() {
     ctl a status >/dev/null && peers_serve a && peers_serve b &&
         [[ $(field plugin-a-second 'all(.peers[]; .state == "ready")') == true ]]
@@ -35,6 +35,8 @@ load_start a --depth 4 --rate 100
 eventually is_calm
 is "a start is no incident" "$(incidents length)" 0
 
+check_fails "over iscsi://, a drill needs consent to its resets" 'LUN RESET was not confirmed' \
+    in_host a "${CTL[@]}" drill "$LAB_LUN" </dev/null
 result=$(drill --json)
 is "a drill passes" "$? $(jq -r '.result, .reason, (.steps[] | .peer + ":" + .step)' <<<"$result" | xargs)" \
     "0 passed null $(echo {b,c}:{failover,io,failback})"
@@ -79,7 +81,7 @@ is "before any fence" "$(preempts)" "$count"
 array forget all >&2
 
 eventually is_calm
-lab_start drill a "${CTL[@]}" drill "$LAB_LUN" b
+lab_start drill a "${CTL[@]}" drill --yes "$LAB_LUN" b
 expect_route a "redirected b"
 lab_kill drill KILL
 expect_route a local 60000
@@ -93,7 +95,7 @@ is "on the local paths, and the VM has not got it" "$(route_of a) $(load_errors 
 array forget all >&2
 
 eventually is_calm
-drill_b() { in_host b "$BUILD/detourctl" --config "$LAB_DIR/b/detour.conf" drill "$LAB_LUN" a; }
+drill_b() { in_host b "$BUILD/detourctl" --config "$LAB_DIR/b/detour.conf" drill --yes "$LAB_LUN" a; }
 check "without a VM's write, a drill says what it has not tested" \
     grep 'passed.*not tested: writing data through a' <(drill_b)
 eventually is_calm

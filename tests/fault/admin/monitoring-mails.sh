@@ -119,7 +119,7 @@ has_freeze() { admin h2 --json status | jq -e 'any(.incidents[]; .longest_wait_m
 check "and lists it" within 120000 has_freeze
 diag "$(admin h2 --brief status)"
 check "past incidents do not fail detourctl cluster" within 60000 admin h1 cluster
-check "nor block a drill" admin h2 drill "$LAB_LUN"
+check "nor block a drill" admin h2 drill --yes "$LAB_LUN"
 expect_no_error h2
 
 # ---- a peer network, and a dead host -------------------------------------------------

@@ -236,7 +236,7 @@ test_SAME_NEXUS_new_session_voids_what_was_done(void **state)
 /* ---- other hosts interfere ---------------------------------------------- */
 
 static void
-test_TAKEN_key_that_a_rival_removes_takes_a_reset(void **state)
+test_key_that_a_rival_removes_takes_a_reset(void **state)
 {
     (void)state;
     assert_int_equal(begin(H), FENCE_PREEMPT);
@@ -335,7 +335,7 @@ test_hosts_that_register_or_leave_meanwhile_cost_no_reset(void **state)
 /* ---- resetting ---------------------------------------------------------- */
 
 static void
-test_KEYLESS_FIRST_reset_follows_a_reading_without_a_key(void **state)
+test_reset_follows_a_reading_without_a_key(void **state)
 {
     (void)state;
     assert_int_equal(begin(H), FENCE_PREEMPT);
@@ -347,7 +347,7 @@ test_KEYLESS_FIRST_reset_follows_a_reading_without_a_key(void **state)
 }
 
 static void
-test_RESET_LAST_key_registered_during_the_reset_stays(void **state)
+test_key_registered_during_the_reset_stays(void **state)
 {
     (void)state;
     remove_key(first_of_h);
@@ -358,7 +358,7 @@ test_RESET_LAST_key_registered_during_the_reset_stays(void **state)
 }
 
 static void
-test_CONFIRM_keys_lost_during_the_reset_fail_the_fence(void **state)
+test_keys_lost_during_the_reset_fail_the_fence(void **state)
 {
     (void)state;
     remove_key(first_of_h);
@@ -624,7 +624,7 @@ test_late_older_reading_adopts_nothing_for_a_newer_one(void **state)
 }
 
 static void
-test_TAKEN_result_does_not_cancel_the_reset_of_a_running_fence(void **state)
+test_result_does_not_cancel_the_reset_of_a_running_fence(void **state)
 {
     uint64_t taken = new_key(H);
     struct fence_result result;
@@ -796,7 +796,7 @@ test_SESSION_abort_of_all_sessions_takes_a_reset_without_a_wait(void **state)
 }
 
 static void
-test_ONE_KEY_sessions_of_the_last_release_take_a_reset(void **state)
+test_sessions_of_the_last_release_take_a_reset(void **state)
 {
     (void)state;
     new_key(H);
@@ -825,15 +825,15 @@ main(void)
         test(test_preemption_that_never_arrived_is_repeated_without_a_reset),
         test(test_key_that_stays_is_preempted_less_and_less_often),
         test(test_SAME_NEXUS_new_session_voids_what_was_done),
-        test(test_TAKEN_key_that_a_rival_removes_takes_a_reset),
+        test(test_key_that_a_rival_removes_takes_a_reset),
         test(test_key_that_was_replaced_costs_no_reset),
         test(test_key_that_is_replaced_during_the_fence_costs_no_reset),
         test(test_GAP_key_that_comes_and_goes_takes_a_reset),
         test(test_GAP_host_that_replaces_its_key_hides_nothing),
         test(test_hosts_that_register_or_leave_meanwhile_cost_no_reset),
-        test(test_KEYLESS_FIRST_reset_follows_a_reading_without_a_key),
-        test(test_RESET_LAST_key_registered_during_the_reset_stays),
-        test(test_CONFIRM_keys_lost_during_the_reset_fail_the_fence),
+        test(test_reset_follows_a_reading_without_a_key),
+        test(test_key_registered_during_the_reset_stays),
+        test(test_keys_lost_during_the_reset_fail_the_fence),
         test(test_LATE_RESET_counts_only_while_the_host_has_had_no_key),
         test(test_fenced_host_costs_nothing_while_others_register),
         test(test_one_reset_fences_all_hosts_without_a_key),
@@ -853,7 +853,7 @@ main(void)
         test(test_result_from_another_lun_does_not_count),
         test(test_result_does_not_count_without_a_reservation),
         test(test_late_older_reading_adopts_nothing_for_a_newer_one),
-        test(test_TAKEN_result_does_not_cancel_the_reset_of_a_running_fence),
+        test(test_result_does_not_cancel_the_reset_of_a_running_fence),
         test(test_adopted_fence_ends_like_our_own),
         test(test_host_that_registers_during_the_reset_gives_no_result),
         test(test_hosts_that_fence_themselves_cost_each_other_no_reset),
@@ -866,7 +866,7 @@ main(void)
         test(test_ordinary_key_after_lost_keys_costs_no_reset),
         test(test_reading_the_keys_neither_preempts_nor_resets),
         test(test_SESSION_abort_of_all_sessions_takes_a_reset_without_a_wait),
-        test(test_ONE_KEY_sessions_of_the_last_release_take_a_reset),
+        test(test_sessions_of_the_last_release_take_a_reset),
         test(test_NO_SESSION_key_from_before_an_upgrade_saves_no_reset),
     };
 

@@ -161,6 +161,21 @@ resets_to_fence(struct host *h)
     return array_count("task done") - before;
 }
 
+/* Host 1 on dm-multipath has one key, which is listed once for each path. */
+static void
+register_kernel_host(uint32_t epoch)
+{
+    for (int portal = 2; portal <= 3; portal++) {
+        struct iscsi_context *path = san_observer(portal);
+
+        assert_non_null(path);
+        assert_true(san_pr_out(path, SCSI_PERSISTENT_RESERVE_REGISTER, 0, 0,
+                               key_pack((struct key){7, 1, epoch})));
+        iscsi_destroy_context(path);
+    }
+    assert_int_equal(keys_over(2, 1), 2);
+}
+
 /* Each plugin of a host has it fenced when its paths are lost: the first one
  * finds its keys, and the others none. */
 static void
@@ -176,14 +191,14 @@ test_host_that_is_cut_off_costs_no_more_resets(void **state)
     while (keys_over(2, 2) + keys_over(2, 3) < 4) /* all paths join */
         assert_true(clock_ms() < end_ms);
     for (int i = 0; i < 3; i++)
-        assert_int_equal(resets_to_fence(&b), 0);
-    /* others do not know whether it was aborted */
+        assert_int_equal(resets_to_fence(&b), i == 0);
+    /* others have no receipt */
     assert_int_equal(resets_to_fence(&c), 1);
     assert_int_equal(resets_to_fence(&c), 0);
     /* nor does b when it had a key since */
     assert_int_equal(lun_check_registration(a.lun, soon()), -EBADE);
     assert_int_equal(lun_register(a.lun, soon()), 0);
-    assert_int_equal(resets_to_fence(&c), 0);
+    assert_int_equal(resets_to_fence(&c), 1);
     assert_int_equal(resets_to_fence(&b), 1);
     host_down(&a);
     host_down(&b);
@@ -195,41 +210,36 @@ test_host_that_is_cut_off_costs_no_more_resets(void **state)
 static void
 test_slow_answer_during_a_fence_costs_no_reset(void **state)
 {
-    struct host a, b;
-    uint64_t end_ms = soon();
+    struct host b;
 
     (void)state;
     host_up(&b, 2, 2);
-    host_up(&a, 1, 2);
-    while (keys_over(2, 1) + keys_over(2, 2) < 4) /* all paths join */
+    register_kernel_host(9);
+    for (uint64_t end_ms = soon(); keys_over(2, 2) < 2;) /* all paths join */
         assert_true(clock_ms() < end_ms);
     await_own_readings(&b);
-    await_own_readings(&a);
     array_do("rule op=pr-in sa=0 skip=1 count=1 hold=before for=1500");
     assert_int_equal(resets_to_fence(&b), 0);
-    host_down(&a);
     host_down(&b);
 }
 
 static void
 test_abort_that_outlasts_its_fence_costs_no_reset(void **state)
 {
-    struct host a, b;
+    struct host b;
 
     (void)state;
     host_up(&b, 2, 2);
-    host_up(&a, 1, 2);
-    for (uint64_t end_ms = soon(); keys_over(2, 1) + keys_over(2, 2) < 4;)
+    register_kernel_host(9);
+    for (uint64_t end_ms = soon(); keys_over(2, 2) < 2;)
         assert_true(clock_ms() < end_ms);
     await_own_readings(&b);
-    await_own_readings(&a);
     array_do("rule name=slow op=pr-out sa=5 count=1 hold=after");
     assert_int_equal(lun_fence(b.lun, 1, clock_ms() + SLACK_MS), -ETIMEDOUT);
     array_await_held("slow", 1);
     assert_int_equal(lun_fence(b.lun, 1, clock_ms() + 200), -ETIMEDOUT);
     array_do("release slow");
     assert_int_equal(resets_to_fence(&b), 0);
-    host_down(&a);
     host_down(&b);
 }
 
@@ -284,18 +294,17 @@ test_commands_sent_together_each_count_in_full(void **state)
     host_down(&a);
 }
 
-/* While the rule holds a command of b's fence, a writes and c removes a's keys.
- * c's abort never takes effect, so b has to end that write. */
+/* While the rule holds a command of b's fence, a writes and loses its key without
+ * an abort.  b has to end that write. */
 static void
 fence_beside_a_rival(const char *rule, bool after_preempt)
 {
-    struct host a, b, c;
+    struct host a, b;
     pthread_t thread;
     void *fenced;
 
     host_up_on_one_path(&b, 2);
     host_up_on_one_path(&a, 1);
-    host_up_on_one_path(&c, 3);
     array_do("rule name=late count=1 %s", rule);
     assert_int_equal(pthread_create(&thread, NULL, fence_host_1, &b), 0);
     array_await_held("late", 1);
@@ -304,15 +313,13 @@ fence_beside_a_rival(const char *rule, bool after_preempt)
     array_do("rule name=stuck op=write hold=before count=1");
     lun_submit(a.q, make_io(&a, LUN_WRITE, 0, BLOCK));
     array_await_held("stuck", 1);
-    array_do("rule op=pr-out sa=5 abort=none");
-    assert_int_equal(resets_to_fence(&c), 0);
+    array_do("lose keys %" PRIx64, status_of(&a).key);
     array_do("release late");
     assert_int_equal(pthread_join(thread, &fenced), 0);
     assert_non_null(fenced);
     assert_int_equal(array_do("held stuck"), 0);
     host_down(&a);
     host_down(&b);
-    host_down(&c);
 }
 
 static void
@@ -329,7 +336,6 @@ test_key_that_comes_and_goes_during_a_fence_is_noticed(void **state)
     fence_beside_a_rival("op=pr-out sa=5 hold=after", true);
 }
 
-/* A host on dm-multipath has one key, which is listed once for each path. */
 static void
 test_key_on_two_paths_costs_no_reset(void **state)
 {
@@ -337,15 +343,7 @@ test_key_on_two_paths_costs_no_reset(void **state)
 
     (void)state;
     host_up(&b, 2, 2);
-    for (int portal = 2; portal <= 3; portal++) {
-        struct iscsi_context *path = san_observer(portal);
-
-        assert_non_null(path);
-        assert_true(san_pr_out(path, SCSI_PERSISTENT_RESERVE_REGISTER, 0, 0,
-                               key_pack((struct key){7, 1, 9})));
-        iscsi_destroy_context(path);
-    }
-    assert_int_equal(keys_over(2, 1), 2);
+    register_kernel_host(9);
     assert_int_equal(resets_to_fence(&b), 0);
     assert_int_equal(array_count(" 5f05"), 1);
     host_down(&b);
@@ -392,21 +390,29 @@ test_only_overlapping_writes_wait_for_a_dead_session(void **state)
     host_down(&a);
 }
 
-/* b cuts a off, which has a write of 1 in the array, and writes 2 there;
- * returns what stands on the LUN when the array is done. */
-static int
-fence_under_a_write(struct host *a, struct host *b, unsigned *resets)
+static void
+test_reset_ends_the_write_that_an_abort_has_left(void **state)
 {
-    struct lun_io *io = make_io(a, LUN_WRITE, 0, BLOCK);
+    struct lun_io *io;
+    struct host a;
+    struct host b;
 
+    (void)state;
+    array_do("rule op=pr-out sa=5 abort=none");
+    host_up(&b, 2, 2);
+    host_up_on_one_path(&a, 1);
     array_do("rule name=stuck op=write hold=before count=1");
+    io = make_io(&a, LUN_WRITE, 0, BLOCK);
     memset(io->data, 1, BLOCK);
-    lun_submit(a->q, io);
+    lun_submit(a.q, io);
     array_await_held("stuck", 1);
-    *resets = resets_to_fence(b);
-    assert_int_equal(write_byte(b, 0, 2), 0);
+    assert_int_equal(resets_to_fence(&b), 1);
+    assert_int_equal(write_byte(&b, 0, 2), 0);
     array_do("release stuck");
-    return array_byte(1, 0);
+    assert_int_equal(array_byte(1, 0), 2);
+    assert_int_equal(lun_register(a.lun, soon()), 0); /* it has seen its end */
+    host_down(&a);
+    host_down(&b);
 }
 
 /* The proof may be made, or copied, while the hosts use the LUN. */
@@ -414,25 +420,18 @@ static void
 test_array_that_lies_is_reset_once_it_was_proven(void **state)
 {
     struct lun_array array;
-    struct host a;
     struct host b;
-    unsigned resets;
 
     (void)state;
-    array_do("rule op=pr-out sa=5 abort=none");
-    host_up(&b, 2, 2);
-    host_up(&a, 1, 2);
-    assert_int_equal(fence_under_a_write(&a, &b, &resets), 1);
-    assert_int_equal(resets, 0);
-    assert_int_equal(lun_register(a.lun, soon()), 0);
+    host_up_on_one_path(&b, 2);
+    register_kernel_host(9);
+    assert_int_equal(resets_to_fence(&b), 0);
 
     array = status_of(&b).array;
     assert_string_equal(array.vendor, "DETOUR");
     assert_int_equal(kept_write(b.state, &array, true, KEPT_ABORT_PARTIAL), 0);
-    assert_int_equal(fence_under_a_write(&a, &b, &resets), 2);
-    assert_in_range(resets, 1, 2); /* a path may join meanwhile */
-    assert_int_equal(lun_register(a.lun, soon()), 0); /* it has seen its end */
-    host_down(&a);
+    register_kernel_host(10);
+    assert_int_equal(resets_to_fence(&b), 1);
     host_down(&b);
 }
 
@@ -554,6 +553,7 @@ main(int argc, char **argv)
         array_test(test_key_that_comes_and_goes_during_a_fence_is_noticed),
         array_test(test_key_on_two_paths_costs_no_reset),
         array_test(test_only_overlapping_writes_wait_for_a_dead_session),
+        array_test(test_reset_ends_the_write_that_an_abort_has_left),
         array_test(test_array_that_lies_is_reset_once_it_was_proven),
         array_test(test_clearing_ends_what_this_host_has_in_the_array),
         array_test(test_clear_leaves_no_key),

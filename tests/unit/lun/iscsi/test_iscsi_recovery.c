@@ -175,7 +175,7 @@ test_only_a_reset_ends_a_write_where_aborts_are_not_trusted(void **state)
 }
 
 static void
-test_fenced_host_needs_no_reset(void **state)
+test_fenced_host_adds_no_reset_to_that_of_its_fence(void **state)
 {
     struct host a, b;
 
@@ -187,7 +187,7 @@ test_fenced_host_needs_no_reset(void **state)
     assert_int_equal(result_within(&a, PROMPT_MS), -EBADE);
     assert_int_equal(lun_register(a.lun, soon()), 0);
     assert_no_stale_write(&a);
-    assert_int_equal(resets(), 0);
+    assert_int_equal(resets(), 1);
     host_down(&a);
     host_down(&b);
 }
@@ -661,7 +661,7 @@ main(int argc, char **argv)
         array_test(test_write_dropped_by_a_reset_is_resent_on_the_same_session),
         array_test(test_write_believed_dropped_is_aborted_before_it_is_resent),
         array_test(test_only_a_reset_ends_a_write_where_aborts_are_not_trusted),
-        array_test(test_fenced_host_needs_no_reset),
+        array_test(test_fenced_host_adds_no_reset_to_that_of_its_fence),
         array_test(test_cold_start_needs_no_reset),
         array_test(test_cold_start_resets_where_aborts_are_refused),
         array_test(test_cold_start_resets_where_preempt_and_abort_is_refused),

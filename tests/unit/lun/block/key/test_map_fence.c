@@ -344,7 +344,7 @@ test_hung_reading_does_not_hold_up_a_successor(void **state)
 /* ---- trouble for all hosts ---------------------------------------- */
 
 static void
-test_lost_keys_cost_no_reset_before_a_fence(void **state)
+test_lost_keys_cost_no_reset_while_all_paths_work(void **state)
 {
     struct lun_options opt = fixture_options(fixture_file("map", MIB));
     struct lun *l;
@@ -365,7 +365,7 @@ test_lost_keys_cost_no_reset_before_a_fence(void **state)
     assert_int_equal(fake.keys[2], status_of(l).key);
     fake.keys[3] = key_pack((struct key){7, 2, 1});
     assert_int_equal(lun_fence(l, 2, soon()), 0);
-    assert_int_equal(fake.resets, 1);
+    assert_int_equal(fake.resets, 0);
     lun_destroy(l, soon());
 }
 
@@ -427,7 +427,7 @@ main(void)
         test(test_slow_abort_costs_no_reset),
         test(test_array_restart_with_all_paths_back_needs_no_reset),
         test(test_hung_reading_does_not_hold_up_a_successor),
-        test(test_lost_keys_cost_no_reset_before_a_fence),
+        test(test_lost_keys_cost_no_reset_while_all_paths_work),
         test(test_host_that_lost_all_paths_meanwhile_preempts_nobody),
     };
 

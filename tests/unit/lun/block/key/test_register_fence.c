@@ -11,7 +11,7 @@ test_fencing_spares_everybody_else(void **state)
 
     (void)state;
     fake.keys[4] = key_pack((struct key){8, 3, 1}); /* another cluster's */
-    fake.keys[0] = key_pack((struct key){7, 3, 1}); /* an older epoch's */
+    fake.keys[0] = key_twin(key_pack((struct key){7, 3, 1}));
     assert_int_equal(lun_fence(a, 3, soon()), 0);
     assert_int_equal(fake.keys[3], 0);
     assert_int_equal(fake.keys[0], 0);
