@@ -114,10 +114,13 @@ account(struct fence *f, const struct fence_memory *m,
                    ((!f->begun || f->resumed) && is_adopted(f, m, keys)));
 
     if (f->begun &&
-        (key_was_taken(f, m, keys) || (f->resumed && f->lapses != m->lapses)))
+        (key_was_taken(f, m, keys) || (f->resumed && f->lapses != m->lapses))) {
         f->accounted = false;
+        f->promise = 0;
+    }
     if (key_among(f->victims, f->nvictims, f->ordinary))
         f->ordinary = 0; /* we have aborted it between two of its REGISTERs */
+    proven |= fence_wants_promise(f) && f->ordinary == f->promise;
     if (proven || f->host == FENCE_NO_HOST)
         f->accounted = true;
     else if (!f->begun || f->resumed)
@@ -229,6 +232,7 @@ fence_preempted(struct fence *f, uint64_t victim, int result)
         return;
     f->accounted &= result == 0;
     f->owes_reset |= result > 0 || key_is_of_session(victim);
+    f->promise = 0;
     if (result == 0 && key_is_ordinary(victim))
         f->ordinary = victim;
     if (result == 0 && e->abort_only)
@@ -263,7 +267,7 @@ fence_resume(struct fence *f)
 {
     f->resumed = true;
     f->was_reset = f->aborted = false;
-    f->conflict = f->repeats = 0;
+    f->promise = f->conflict = f->repeats = 0;
 }
 
 void
@@ -287,6 +291,12 @@ fence_meets_temporary_keys(const struct fence *f)
     return f->nvictims > 0 && !f->accounted &&
            count_victims(f, key_is_ordinary) == 0 &&
            count_victims(f, key_is_of_session) == 0;
+}
+
+bool
+fence_wants_promise(const struct fence *f)
+{
+    return f->ordinary != 0 && !f->owes_reset;
 }
 
 bool

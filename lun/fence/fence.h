@@ -11,7 +11,8 @@
  * - iscsi:// has a key for each session, and cannot keep that order.  All its keys
  *   are therefore temporary.
  * - A key that is gone without our abort proves nothing, because another abort may
- *   not have completed.
+ *   not have completed.  Nor does our abort, if another key may have come and gone
+ *   since.  Only the host's promise that it has had no other key rules that out.
  *
  * NVMe has no LUN RESET, but its abort covers all commands of the key's host.
  * One abort of ours is therefore enough there, and nothing else is.
@@ -43,6 +44,7 @@ struct fence {
     bool unrivalled;  /* no peer's fence is worth waiting for */
 
     uint64_t ordinary; /* the last ordinary key that we have aborted; or 0 */
+    uint64_t promise;  /* set by the caller: the host's last key, as of now */
 
     /* the arguments of the last step */
     uint64_t victims[LUN_KEYS_MAX]; /* ascending, like epochs */
@@ -101,6 +103,9 @@ struct fence_result fence_result_of(const struct fence *f,
 /* fence_meets_temporary_keys - are the last step's victims only temporary keys of a
  * kernel device?  Waiting for that host's ordinary key may then save a LUN RESET. */
 bool fence_meets_temporary_keys(const struct fence *f);
+
+/* fence_wants_promise - could one make the last step, a FENCE_RESET, needless? */
+bool fence_wants_promise(const struct fence *f);
 
 /* fence_may_have_rival - could another host's fence explain why the last step
  * was FENCE_RESET or FENCE_IMPOSSIBLE? */

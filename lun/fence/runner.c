@@ -140,6 +140,12 @@ lun_as_rival(struct lun *l, unsigned host, struct rival *r)
 void
 lun_as_victim(struct lun *l, struct rival *r)
 {
+    struct lun_status st;
+
+    lun_get_status(l, &st);
+    if (!st.own_initiator)
+        r->promise = notice_read(l->opt.rundir, l->opt.name, NOTICE_PROMISE,
+                                 l->opt.host_number);
     r->clearing =
         !l->opt.path_fence && notice_is_clearing(l->opt.rundir, l->opt.name);
 }
@@ -261,7 +267,7 @@ await_aborts(struct lun *l, struct fence *f, const struct lun_keys *keys,
 struct progress {
     unsigned outages; /* of the LUN, at its start */
     struct rival rival;
-    unsigned rival_tries;
+    unsigned rival_tries, promise_tries;
 };
 
 int
@@ -336,6 +342,26 @@ wait_for_victim(struct lun *l, const struct fence *f, uint64_t deadline_ms)
     return true;
 }
 
+/* During a slow abort, other hosts' commands can leave a gap in PRGENERATION.  The
+ * host that is being fenced knows whether they were its own.
+ *
+ * returns: false: it promises nothing */
+static bool
+ask_for_promise(struct lun *l, struct fence *f, struct progress *p,
+                uint64_t deadline_ms)
+{
+    struct rival r = {.number = f->host, .asks_victim = true};
+
+    if (!l->opt.ask_rival || f->no_new_keys || p->promise_tries >= RIVAL_TRIES)
+        return false;
+    l->opt.ask_rival(l->opt.opaque, f->host, &r);
+    p->promise_tries = r.promise ? p->promise_tries + 1 : RIVAL_TRIES;
+    f->promise = r.promise;
+    if (r.promise && r.promise != f->ordinary) /* it is registering that key */
+        pause_for(l, RETRY_MS, deadline_ms);
+    return r.promise != 0;
+}
+
 /* A host that has lost all its paths meanwhile cannot serve the client that
  * asked.  Its fence would only cost the next peer a LUN RESET.
  *
@@ -365,6 +391,9 @@ take_step(struct lun *l, struct fence *f, struct lun_via *via,
         return -EIDRM;
     if (fence_meets_temporary_keys(f) &&
         wait_for_victim(l, f, via->deadline_ms))
+        return 0;
+    if (step == FENCE_RESET && fence_wants_promise(f) &&
+        ask_for_promise(l, f, p, via->deadline_ms))
         return 0;
     if ((step == FENCE_RESET || step == FENCE_IMPOSSIBLE) &&
         yield_to_rival(l, f, p, via->deadline_ms))

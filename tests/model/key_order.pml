@@ -140,6 +140,8 @@ end:
     :: atomic { covered[SELF] -> end_writes(covered[SELF]) }
     od
 }
+
+#define promised(k) false
 #else
 /* Linux sends a write on any path, and the array accepts it under any key. */
 inline path_events(p)
@@ -234,6 +236,9 @@ end:
            unlock() }
     od
 }
+
+/* The code ends a promise earlier, with the first temporary key. */
+#define promised(k) ((k) == ledger_key)
 #endif
 
 #define me (_pid - 2)
@@ -274,7 +279,8 @@ active [2] proctype peer()
               fi;
               victim = 0 }
        fi
-    :: atomic { !newest && aborted -> complete(!changed[me] || !kept(NO_GAP)) }
+    :: atomic { !newest && aborted ->
+           complete(!changed[me] || !kept(NO_GAP) || promised(aborted)) }
     :: atomic { !newest && proof -> complete(true) }
     /* LUN RESET */
     :: atomic { !newest && !old_key && !aborted ->

@@ -771,6 +771,30 @@ test_reading_the_keys_neither_preempts_nor_resets(void **state)
     assert_int_equal(begin(FENCE_NO_HOST), FENCE_DONE);
 }
 
+static void
+test_only_the_promise_of_the_aborted_key_saves_a_reset(void **state)
+{
+    (void)state;
+    assert_int_equal(after_a_key_came_and_went(C, false), FENCE_RESET);
+    fence.promise = first_of_h + 1;
+    assert_int_equal(next(), FENCE_RESET);
+    fence.promise = first_of_h;
+    fence_resume(&fence);
+    assert_int_equal(next(), FENCE_RESET);
+    fence.promise = first_of_h;
+    assert_int_equal(next(), FENCE_DONE);
+}
+
+static void
+test_promise_does_not_make_up_for_a_missing_abort(void **state)
+{
+    (void)state;
+    assert_int_equal(begin(H), FENCE_PREEMPT);
+    preempt(1);
+    fence.promise = first_of_h;
+    assert_int_equal(next(), FENCE_RESET);
+}
+
 /* ---- hosts on iscsi:// --------------------------------------------------- */
 
 static uint64_t
@@ -865,6 +889,8 @@ main(void)
         test(test_ordinary_key_beside_temporary_ones_costs_no_reset),
         test(test_ordinary_key_after_lost_keys_costs_no_reset),
         test(test_reading_the_keys_neither_preempts_nor_resets),
+        test(test_only_the_promise_of_the_aborted_key_saves_a_reset),
+        test(test_promise_does_not_make_up_for_a_missing_abort),
         test(test_SESSION_abort_of_all_sessions_takes_a_reset_without_a_wait),
         test(test_sessions_of_the_last_release_take_a_reset),
         test(test_NO_SESSION_key_from_before_an_upgrade_saves_no_reset),

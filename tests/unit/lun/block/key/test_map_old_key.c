@@ -271,6 +271,15 @@ boots_without_keys(unsigned resets)
     serves_with_new_key(map(), old, 0, resets);
 }
 
+static uint64_t
+promise_of(struct lun *l)
+{
+    struct rival r = {};
+
+    lun_as_victim(l, &r);
+    return r.promise;
+}
+
 static void
 takes_a_new_key(struct lun *l)
 {
@@ -340,6 +349,23 @@ test_old_key_of_a_dead_path_is_removed_without_an_abort(void **state)
     takes_a_new_key(l);
     assert_int_equal(fake.keys[2], 0);
     assert_int_equal(fake.aborts + fake.resets_sent, 0);
+    assert_int_equal(promise_of(l), fake.keys[1]);
+    lun_destroy(l, soon());
+}
+
+static void
+test_promise_ends_with_the_first_temporary_key(void **state)
+{
+    struct lun *l = with_failed_write("no-path-fence");
+    uint64_t old = fake.keys[1];
+
+    (void)state;
+    assert_int_equal(promise_of(l), old);
+    fake_sysfs_put("class/block/sdb/device/state", "transport-offline");
+    fake.refuses_abort = true;
+    fake.reset_error = EIO;
+    assert_int_equal(lun_register(l, soon()), -EIO);
+    assert_int_not_equal(promise_of(l), old);
     lun_destroy(l, soon());
 }
 
@@ -475,6 +501,7 @@ main(void)
         test(test_damaged_ledger_is_no_evidence),
         test(test_ledger_says_nothing_of_a_key_that_it_has_not_drawn),
         test(test_old_key_of_a_dead_path_is_removed_without_an_abort),
+        test(test_promise_ends_with_the_first_temporary_key),
         test(test_running_process_whose_mark_was_deleted_is_a_doubt),
         test(test_crashed_process_whose_mark_had_no_space_is_a_doubt),
         test(test_predecessor_whose_mark_was_deleted_is_a_doubt),
