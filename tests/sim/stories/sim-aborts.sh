@@ -9,7 +9,8 @@
 check "nothing is added to an abort that stops the whole LUN" \
     holds 'resets == 0 && others < 15.2' seeds=3 pr_order=exclusive abort_ms=15000 story=cut:1+25
 check "a path that was lost long before costs a rebooted peer no reset" \
-    holds 'resets == 0 && wait < 2' bulk=no think_ms=500 story='cut:1/1+90 reboot:2@60+5 death:1@80+10'
+    holds 'resets == 0 && wait < 2' bulk=no think_ms=500 since_ms=59000 \
+    story='cut:1/1+90 reboot:2@60+5 death:1@80+10'
 
 site=(seeds=3 "${HASTY[@]}" bulk=no)
 check "one plugin's fence serves the host's other plugin" \
