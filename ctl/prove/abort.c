@@ -441,10 +441,15 @@ rule_path_fence(struct trial *t)
 void
 rule_reset(struct trial *t)
 {
+    static const struct advice refused = {
+        "cannot fence a host that uses iscsi://, or one that has lost its key",
+        "must allow LUN RESET for all hosts"};
     struct storm s = {.holder = &t->b, .reset = true};
     int err = run_storm(t, &s);
 
-    if (err < 0)
+    if (err == -EOPNOTSUPP)
+        trial_say(t, PROVE_FAIL, refused, "LUN RESET is refused");
+    else if (err < 0)
         trial_error(t, "LUN RESET with writes in flight", err);
     if (err != 0)
         return;

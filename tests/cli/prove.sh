@@ -173,6 +173,8 @@ is "kept: of a good array" "$(kept none)" $'DETOUR\tfit\tpath-fence'
 is "kept: of one that cannot fence a single path" "$(kept path-hurts)" $'DETOUR\tfit'
 is "kept: of one that takes LUN RESETs" "$(kept abort-none)" $'DETOUR\tfit+reset'
 is "kept: of one that is not fit" "$(kept reset-none)" $'DETOUR\tunfit'
+is "kept: of one that refuses LUN RESET" "$(kept reset-refused | cut -f 2)" unfit
+check "the advice is to allow it" grep -q 'must allow LUN RESET' "$DIR/reset-refused.said"
 is "kept: of one with a standby port" "$(kept standby)" $'DETOUR\tfit\tpath-fence'
 check "kept: that aborts are answered" grep -q 'aborts-answered$' "$DIR/none.state/arrays"
 is "kept: but not if each fence takes a reset" "$(grep -c aborts-answered "$DIR/abort-refused.state/arrays")" 0
