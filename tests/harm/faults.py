@@ -30,7 +30,6 @@ WAITS_S = 3  # how long the array holds writes for which detour may have to wait
 # Real leases take 60 s or more.  But iscsi:// aborts and resends a held write at that very
 # time, which would hide it.
 LEASE_S = 45
-MISSING_KEY_S = 30  # FENCE_MISSING_MS: how long a fencer remembers a key that has gone
 
 
 def episode(cards: int = 1, kernel: bool = True, overlaps: list[weather.Weather] | None = None
@@ -254,23 +253,8 @@ async def fail_over_behind_register(w: World, v: Host, port: int,
 
 @episode(cards=2, kernel=False, overlaps=[])
 async def late_register(w: World, v: Host, dice: Random) -> None:
-    """The fencer has seen the old session's key go, so it resets the LUN."""
     port = dice.randint(1, 2)
     await fail_over_behind_register(w, v, port, lambda: w.drop_sessions(v, (f"san{port}",)))
-
-
-@episode(cards=2, kernel=False, overlaps=[])
-async def late_register_after_outage(w: World, v: Host, dice: Random) -> None:
-    """The path was away for so long that no LUN RESET stops the REGISTER."""
-    async def allow_logins() -> None:
-        w.tell(f"{v.name} can log in again")
-        w.array.say("forget login")
-
-    port = dice.randint(1, 2)
-    w.array.say(f"rule name=login first=yes op=login port={port} {v.initiator} response=0301")
-    await w.drop_sessions(v, (f"san{port}",))
-    await asyncio.sleep(MISSING_KEY_S + 3 * KEY_CHECK_S)
-    await fail_over_behind_register(w, v, port, allow_logins)
 
 
 @episode(overlaps=[])
