@@ -200,7 +200,7 @@ test_clean_reboot_fences_nothing(void **state)
     reboot_after(beside_another_host());
     l = map();
     assert_int_equal(lun_register(l, soon()), 0);
-    assert_int_equal(status_of(l).key, fake.keys[2]);
+    assert_int_equal(fake.aborts + fake.resets_sent, 0);
     lun_destroy(l, soon());
 }
 
