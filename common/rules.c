@@ -36,9 +36,11 @@ static const char *const names[RULE_COUNT] = {
     [RULE_LIFE] = "life",
     [RULE_PENDING] = "pending",
     [RULE_LEFT_BEHIND] = "left-behind",
-    [RULE_PATH_FENCE] = "path-fence",
+    [RULE_LOST_PATH] = "lost-path",
+    [RULE_FC_LOGIN] = "fc-login",
+    [RULE_UNRESERVED] = "unreserved",
+    [RULE_PEER_ABORT] = "peer-abort",
     [RULE_DEVICE_LOCKS] = "device-locks",
-    [RULE_CARRIED] = "carried",
     [RULE_BOOTED_CLIENT] = "booted-client",
 };
 

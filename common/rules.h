@@ -78,16 +78,20 @@ enum rule {
     /* "left-behind": a proxy that holds a departed client's writes has its own
      * host fenced */
     RULE_LEFT_BEHIND,
-    /* "path-fence": a write that dm-multipath may have repeated completes only
-     * after the failed path is fenced */
-    RULE_PATH_FENCE,
+    /* "lost-path": a write that may have been on a lost path is not over until
+     * there is evidence */
+    RULE_LOST_PATH,
+    /* "fc-login": the return of a Fibre Channel path is no such evidence */
+    RULE_FC_LOGIN,
+    /* "unreserved": without a reservation, a write that Linux has failed is not
+     * sent through a peer */
+    RULE_UNRESERVED,
+    /* "peer-abort": on NVMe, a peer's abort saves the wait for the quiesce time */
+    RULE_PEER_ABORT,
     /* "device-locks": a lock is free only if no write holds it on the device */
     RULE_DEVICE_LOCKS,
-    /* "carried": on NVMe, a VM waits for the fence of a peer whose kernel has
-     * failed a carried write */
-    RULE_CARRIED,
-    /* "booted-client": and for that of a silent peer that has carried the writes
-     * of a host that has booted since */
+    /* "booted-client": a VM waits for the fence of a silent peer that has carried
+     * the writes of a host that has booted since */
     RULE_BOOTED_CLIENT,
     RULE_COUNT
 };

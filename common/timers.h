@@ -67,6 +67,9 @@
 #define TIMERS_SWITCH_LIMIT 10
 /* a held request fails with EIO after this long; 0: never */
 #define TIMERS_QUEUE_LIMIT_MS 0
+/* for an NVMe target that reports no Command Quiesce Time; the example of the NVMe
+ * Base Specification 2.1, 9.6.2 */
+#define TIMERS_QUIESCE_TIME_MS 10000
 /* lun/paths/slow.h, which works out how soon slow paths are told: probes of
  * a window take this many times as long as those of the hour before, and at
  * least so long */

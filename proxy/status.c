@@ -164,9 +164,9 @@ share(const struct server *server, struct share *s)
 /* It comes last, since that is the way a write moves.
  * returns: report; NULL without memory, so that no reader takes it for complete */
 static json_t *
-with_carried(const struct server *s, struct share *share, json_t *report)
+with_carried(struct share *share, json_t *report)
 {
-    json_auto_t *carried = share_carried_report(share, s->heard_ms);
+    json_auto_t *carried = share_carried_report(share);
 
     if (json_object_update(report, carried) == 0)
         return report;
@@ -183,7 +183,7 @@ status(struct server *s, json_t **reply)
 
     for (size_t i = 0; i < s->nshares; i++)
         json_array_append_new(
-            luns, with_carried(s, s->shares[i], share(s, s->shares[i])));
+            luns, with_carried(s->shares[i], share(s, s->shares[i])));
     pthread_mutex_lock(&s->lock);
     conns = s->nconns;
     draining = s->draining;
@@ -255,7 +255,7 @@ share_writes(struct share *s)
     if (st.open)
         lun_get_status(share_lun(s), &lun);
     return json_pack(
-        "{s:s, s:s, s:o, s:b, s:b, s:b, s:o, s:o*, s:f, s:b}", "lun",
+        "{s:s, s:s, s:o, s:b, s:b, s:b, s:o, s:o*, s:f, s:b, s:o*}", "lun",
         share_config(s)->name, "state", serve_state_name(st.serve.state),
         "reason", report_text(st.serve.reason), "settled",
         (int)st.serve.settled, "inherited", (int)st.inherited, "unfenced",
@@ -263,7 +263,8 @@ share_writes(struct share *s)
         st.open ? json_pack("{s:I}", "orphans", (json_int_t)lun.orphans)
                 : json_null(),
         "sessions", hosts, "idle_s", (double)st.idle_ms / 1000,
-        "register_failed", (int)st.serve.register_failed);
+        "register_failed", (int)st.serve.register_failed, "quiesce_ms",
+        report_quiesce(&lun));
 }
 
 /* Both processes round their times to milliseconds. */
@@ -286,7 +287,7 @@ status_writes(struct server *s, const char *lun, char *text)
 {
     unsigned failed = failed_allocations;
     struct share *found = server_share(s, lun);
-    json_t *one = found ? with_carried(s, found, share_writes(found)) : NULL;
+    json_t *one = found ? with_carried(found, share_writes(found)) : NULL;
     json_auto_t *all =
         json_pack("{s:s, s:[o*]}", "host", s->config->self->name, "luns", one);
 
@@ -317,7 +318,7 @@ ask_share(struct server *s, const struct config_host *asker,
         return share_drill_writable(found);
     if (name->ask == EXPORT_ASK_SIZE || name->ask == EXPORT_ASK_RESCAN)
         return share_size_ask(found, name->ask == EXPORT_ASK_RESCAN);
-    return share_fence_ask(found, name, s->heard_ms);
+    return share_fence_ask(found, asker, name, s->heard_ms);
 }
 
 void

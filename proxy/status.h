@@ -44,7 +44,7 @@ unsigned status_handle(void *opaque, const char *method, const char *path,
  * hold, for a peer that asks over TLS (detourctl gone):
  *
  *   {"host", "luns": [{"lun", "state", "reason", "settled", "register_failed",
- *                      "inherited", "unfenced", "idle_s",
+ *                      "inherited", "unfenced", "idle_s", "quiesce_ms" on NVMe,
  *                      "lun_status": {"orphans"} or null,
  *                      "sessions": [{"host", "unfinished_writes", "silent_s",
  *                                    "connections": a count}]}]}

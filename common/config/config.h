@@ -56,6 +56,7 @@ struct config_timers {
     unsigned failback_max;
     unsigned failback_jitter;
     unsigned queue_limit;
+    unsigned quiesce_time;
     unsigned slow_least;
     unsigned slow_window;
 };

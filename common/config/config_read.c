@@ -117,6 +117,7 @@ static const struct config_key lun_keys[] = {
     LUN_TIME(failback_max, 0),
     LUN_TIME(failback_jitter, 0),
     LUN_TIME(queue_limit, 0),
+    LUN_TIME(quiesce_time, 0),
     LUN_NUMBER(standby_peers, 0, 31),
     LUN_NUMBER(connections, 1, 16),
     LUN_NUMBER(requests_per_connection, 1, 1024),
@@ -143,6 +144,7 @@ static const struct config_lun lun_defaults = {
             .failback_max = TIMERS_FAILBACK_MAX_MS,
             .failback_jitter = TIMERS_FAILBACK_JITTER_MS,
             .queue_limit = TIMERS_QUEUE_LIMIT_MS,
+            .quiesce_time = TIMERS_QUIESCE_TIME_MS,
             .slow_least = TIMERS_SLOW_LEAST_MS,
             .slow_window = TIMERS_SLOW_WINDOW_MS,
         },
@@ -151,6 +153,7 @@ static const struct config_lun lun_defaults = {
     .requests_per_connection = TIMERS_REQUESTS_PER_CONNECTION,
     .switch_limit = TIMERS_SWITCH_LIMIT,
     .slow_factor = TIMERS_SLOW_FACTOR,
+    .path_fence = true,
     .reconnect = true,
 };
 

@@ -201,12 +201,6 @@ check_registration(struct bench *b, const char *lun, const json_t *status,
              needs_key(b->p, lun))
         warn_of(&c, "fence = pr, but this host's key is not on the LUN",
                 "If this lasts, the process logs why.");
-    else if (field_true(r, "unfenced_path") &&
-             !field_is(json_object_get(status, "verdict"), "state", "good"))
-        warn_of(&c,
-                "a failed path could not be fenced, so the array may hold "
-                "stale writes",
-                "Restore the path. The process logs why the fence failed.");
     bench_add(b, &c);
 }
 

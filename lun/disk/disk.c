@@ -136,6 +136,8 @@ disk_run(const struct disk *to, const struct helper_request *r, void *data)
         return flush(fd);
     case DISK_READ_CACHE:
         return sg_read_cache(fd);
+    case DISK_TIMERS:
+        return nvme_command_timers(fd, data);
     case DISK_IS_SCSI:
         return sg_is_scsi(fd);
     case DISK_READ_KEYS:
@@ -169,6 +171,7 @@ disk_data_len(enum disk_command command)
         [DISK_INQUIRE] = SG_INQUIRY_LEN,
         [DISK_IDENTIFY] = LUN_ID_MAX,
         [DISK_READ_KEYS] = sizeof(struct lun_keys),
+        [DISK_TIMERS] = sizeof(struct nvme_timers),
     };
 
     return command < DISK_COMMANDS ? lengths[command] : 0;

@@ -8,6 +8,7 @@
 #include "lun/disk/device.h"
 #include "lun/disk/dm.h"
 #include "lun/disk/multipathd.h"
+#include "lun/disk/nvme_command.h"
 #include "lun/disk/sg.h"
 
 /* Each has the arguments and the results of the function beside it. */
@@ -28,6 +29,7 @@ enum disk_command {
     DISK_EMPTY_WRITE, /* sg_empty_write */
     DISK_FLUSH,       /* sg_flush or nvme_command_flush */
     DISK_READ_CACHE,  /* sg_read_cache */
+    DISK_TIMERS,      /* nvme_command_timers */
 
     DISK_REGISTER,      /* pr_block_register */
     DISK_REPLACE,       /* pr_block_replace */
@@ -50,6 +52,7 @@ union disk_data {
     uint8_t inquiry[SG_INQUIRY_LEN];
     char id[LUN_ID_MAX];
     struct lun_keys keys;
+    struct nvme_timers timers;
 };
 
 /* Where a command goes: a LUN's device, or a disk or map below it. */

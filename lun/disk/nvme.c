@@ -17,11 +17,17 @@
  * hidden, so that nothing but sysfs shows it. */
 
 bool
+nvme_is_namespace(const char *name)
+{
+    return strncmp(name, "nvme", 4) == 0;
+}
+
+bool
 nvme_is_head(const char *name)
 {
     char policy[32];
 
-    return strncmp(name, "nvme", 4) == 0 &&
+    return nvme_is_namespace(name) &&
            sysfs_read(name, "device/iopolicy", policy, sizeof policy) == 0;
 }
 

@@ -20,6 +20,9 @@ struct nvme_path {
     unsigned namespaces; /* of the controller */
 };
 
+/* nvme_is_namespace - is the whole disk name one, with or without paths? */
+bool nvme_is_namespace(const char *name);
+
 /* nvme_is_head - is block device name a namespace with paths below it, rather
  * than one path or another kind of device? */
 bool nvme_is_head(const char *name);

@@ -14,6 +14,15 @@
 #define REGISTER_IGNORE_KEY  8
 #define RESERVATION_REPORT   0x0E
 
+enum {
+    ADMIN_IDENTIFY = 0x06,
+    ADMIN_GET_FEATURES = 0x0A,
+    IDENTIFY_CONTROLLER = 1,
+    IDENTIFY_LEN = 4096,
+    IDENTIFY_CQT_AT = 386,
+    FEATURE_KEEP_ALIVE = 0x0F,
+};
+
 /* The status code and, from bit 8, its type. */
 enum {
     STATUS_MASK = 0x7FF,
@@ -71,6 +80,26 @@ nvme_command_run(int fd, unsigned long request, struct nvme_passthru_cmd *c)
         return (status & STATUS_MASK) >> 8 == STATUS_TYPE_PATH ? -ENOLINK
                                                                : -EIO;
     }
+}
+
+int
+nvme_command_timers(int fd, struct nvme_timers *t)
+{
+    uint8_t page[IDENTIFY_LEN] = {};
+    struct nvme_passthru_cmd identify = {.opcode = ADMIN_IDENTIFY,
+                                         .addr = (uintptr_t)page,
+                                         .data_len = sizeof page,
+                                         .cdw10 = IDENTIFY_CONTROLLER};
+    struct nvme_passthru_cmd feature = {.opcode = ADMIN_GET_FEATURES,
+                                        .cdw10 = FEATURE_KEEP_ALIVE};
+    int err = nvme_command_run(fd, NVME_IOCTL_ADMIN_CMD, &identify);
+
+    if (!err)
+        err = nvme_command_run(fd, NVME_IOCTL_ADMIN_CMD, &feature);
+    t->cqt_ms = page[IDENTIFY_CQT_AT] | (uint32_t)page[IDENTIFY_CQT_AT + 1]
+                                            << 8;
+    t->kato_ms = err ? 0 : feature.result;
+    return err;
 }
 
 int

@@ -34,6 +34,18 @@ int nvme_command_run(int fd, unsigned long request,
  */
 int nvme_command_flush(int fd, uint32_t nsid);
 
+struct nvme_timers {
+    uint32_t kato_ms; /* the keep alive timeout that the target really uses */
+    uint32_t cqt_ms;  /* Command Quiesce Time; 0: it reports none */
+};
+
+/* nvme_command_timers - from Get Features and Identify, of one controller.
+ *
+ * errors:  as nvme_command_run
+ * source:  NVMe Base Specification 2.1: feature 0Fh; Identify Controller
+ */
+int nvme_command_timers(int fd, struct nvme_timers *t);
+
 /* nvme_command_report - all of s, from a Reservation Report.
  *
  * errors:  as nvme_command_run; -E2BIG more than LUN_KEYS_MAX keys;

@@ -4,6 +4,7 @@
 
 #include <fcntl.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "common/scoped.h"
@@ -16,6 +17,8 @@
 
 #define FNV_BASIS UINT64_C(0xcbf29ce484222325)
 #define FNV_PRIME UINT64_C(0x100000001b3)
+
+constexpr size_t VALUE_MAX = 256;
 
 struct naming {
     const char *disk;
@@ -38,15 +41,23 @@ keep_entry(const char *entry, void *to)
 }
 
 static bool
-add_attribute(struct naming *n, const char *class, const char *attribute)
+read_attribute(struct naming *n, const char *class, const char *attribute,
+               char value[static VALUE_MAX])
 {
     char path[160];
-    char value[256];
 
     n->entry[0] = '\0';
     sysfs_each(n->disk, class, keep_entry, n->entry);
     snprintf(path, sizeof path, "%s/%s/%s", class, n->entry, attribute);
-    if (!n->entry[0] || sysfs_read(n->disk, path, value, sizeof value) < 0)
+    return n->entry[0] && sysfs_read(n->disk, path, value, VALUE_MAX) == 0;
+}
+
+static bool
+add_attribute(struct naming *n, const char *class, const char *attribute)
+{
+    char value[VALUE_MAX];
+
+    if (!read_attribute(n, class, attribute, value))
         return false;
     add(n, value);
     return true;
@@ -80,4 +91,24 @@ ports_of_disk(const char *disk)
              !add_attribute(&n, FC_TARGET, "port_name"))
         add_this_disk(&n);
     return n.hash;
+}
+
+bool
+ports_keep_login(const char *disk)
+{
+    char entry[SYSFS_NAME_MAX] = "";
+
+    sysfs_each(disk, FC_TARGET, keep_entry, entry);
+    return entry[0] != '\0';
+}
+
+bool
+ports_fail_at_once(const char *disk)
+{
+    struct naming n = {.disk = disk};
+    char seconds[VALUE_MAX];
+
+    return (read_attribute(&n, ISCSI_SESSION, "recovery_tmo", seconds) ||
+            read_attribute(&n, FC_TARGET, "fast_io_fail_tmo", seconds)) &&
+           strcmp(seconds, "0") == 0;
 }

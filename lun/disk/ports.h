@@ -13,4 +13,11 @@
  */
 uint64_t ports_of_disk(const char *disk);
 
+/* ports_keep_login - can the disk return after a fault without a new login?  That
+ * holds for Fibre Channel.  Reads sysfs only. */
+bool ports_keep_login(const char *disk);
+
+/* ports_fail_at_once - does Linux fail its commands as soon as its connection ends? */
+bool ports_fail_at_once(const char *disk);
+
 #endif

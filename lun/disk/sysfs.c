@@ -51,16 +51,26 @@ sysfs_name(dev_t dev, char name[SYSFS_NAME_MAX])
 }
 
 int
-sysfs_read_bytes(const char *name, const char *attribute, void *buf, size_t len)
+sysfs_open(const char *name, const char *attribute)
 {
     char path[512];
-    ssize_t n;
-    SCOPED_FD fd = -1;
+    int fd;
 
     snprintf(path, sizeof path, "%s/class/block/%s/%s", sysfs_root, name,
              attribute);
     fd = open(path, O_RDONLY | O_CLOEXEC);
-    n = fd < 0 ? -1 : read(fd, buf, len);
+    return fd < 0 ? note_error(errno) : fd;
+}
+
+int
+sysfs_read_bytes(const char *name, const char *attribute, void *buf, size_t len)
+{
+    SCOPED_FD fd = sysfs_open(name, attribute);
+    ssize_t n;
+
+    if (fd < 0)
+        return fd;
+    n = read(fd, buf, len);
     return n < 0 ? note_error(errno) : (int)n;
 }
 

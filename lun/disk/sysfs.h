@@ -36,6 +36,12 @@ int sysfs_name(dev_t dev, char name[SYSFS_NAME_MAX]);
  */
 int sysfs_read(const char *name, const char *attribute, char *buf, size_t len);
 
+/* sysfs_open - an attribute, to read it again and again from offset 0.
+ *
+ * returns: a descriptor, or -errno
+ */
+int sysfs_open(const char *name, const char *attribute);
+
 /* sysfs_read_bytes - one that is no text ("device/vpd_pg83").
  *
  * errors:  bytes that were read, len at most, or -errno

@@ -55,6 +55,7 @@ uevent_read(struct uevent *ev,
     const char *devpath = get(opaque, "DEVPATH");
     const char *attention = get(opaque, "SDEV_UA");
     const char *path = get(opaque, "DM_PATH");
+    const char *nvme = get(opaque, "NVME_EVENT");
     const char *name = devpath ? strrchr(devpath, '/') : NULL;
 
     *ev = (struct uevent){0};
@@ -63,6 +64,7 @@ uevent_read(struct uevent *ev,
     ev->kind =
         kind_of(subsystem, action ? action : "", attention ? attention : "");
     strcpy(ev->name, name + 1);
+    ev->connected = nvme && strcmp(nvme, "connected") == 0;
     ev->keeps_commands = attention && !strstr(attention, "RESET");
     if (ev->kind == UEVENT_VOLUME && strstr(attention, "LUNS") &&
         strrchr(ev->name, ':'))

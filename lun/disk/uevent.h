@@ -28,6 +28,7 @@ struct uevent {
                                 */
     char path[32];             /* of a dm event: "8:16"; else "" */
     bool keeps_commands;       /* of UEVENT_VOLUME: it is no reset */
+    bool connected; /* of UEVENT_NVME: the controller has connected */
 };
 
 /* uevent_read - an event from its properties; pure.

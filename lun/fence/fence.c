@@ -278,6 +278,12 @@ fence_was_reset(struct fence *f, struct fence_memory *m)
         m->fenced = m->resetting;
 }
 
+void
+fence_shares_reset(struct fence *f)
+{
+    f->was_reset = true;
+}
+
 struct fence_result
 fence_result_of(const struct fence *f, const struct fence_memory *m)
 {

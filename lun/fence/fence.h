@@ -23,6 +23,7 @@
 #define DETOUR_LUN_FENCE_H
 
 #include "lun/fence/memory.h"
+#include "lun/fence/shared_reset.h"
 
 enum fence_step {
     FENCE_PREEMPT, /* the victims; report each to fence_preempted */
@@ -51,6 +52,8 @@ struct fence {
     size_t nvictims;
     unsigned wait_ms;
     unsigned reset_no; /* an earlier reset with this number is good enough */
+
+    struct shared_reset shared; /* the runner's, with no_new_keys */
 
     /* private */
     struct lun_keys expected; /* the last reading, after our own preemptions */
@@ -95,6 +98,9 @@ void fence_resume(struct fence *f);
 
 /* fence_was_reset - the LUN RESET of the last step has completed. */
 void fence_was_reset(struct fence *f, struct fence_memory *m);
+
+/* fence_shares_reset - another host's LUN RESET has done the work of the last step. */
+void fence_shares_reset(struct fence *f);
 
 /* fence_result_of - what others may learn from a fence that is done. */
 struct fence_result fence_result_of(const struct fence *f,

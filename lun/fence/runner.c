@@ -28,7 +28,8 @@
 /* A process whose abort is late keeps its turn for so long, to resume the fence. */
 #define RESUME_MS 2000
 
-/* A new key outdates its host's receipt. */
+/* A new key outdates its host's receipt.  One below an aborted key shows that the host
+ * has been reinstalled, and counts its epochs anew. */
 static void
 withdraw_receipts_locked(struct lun *l, const struct lun_keys *keys)
 {
@@ -38,9 +39,12 @@ withdraw_receipts_locked(struct lun *l, const struct lun_keys *keys)
         uint64_t key = keys->keys[i];
         unsigned host = reading_host_of(l->opt.cluster_number, key);
 
-        if (host != READING_FOREIGN && host != l->opt.host_number &&
-            !key_among(before->keys, before->n, key))
-            notice_post(l->opt.rundir, l->opt.name, NOTICE_RECEIPT, host, 0);
+        if (host == READING_FOREIGN || host == l->opt.host_number ||
+            key_among(before->keys, before->n, key))
+            continue;
+        notice_post(l->opt.rundir, l->opt.name, NOTICE_RECEIPT, host, 0);
+        if (key < notice_read(l->opt.rundir, l->opt.name, NOTICE_ABORTED, host))
+            notice_post(l->opt.rundir, l->opt.name, NOTICE_ABORTED, host, 0);
     }
 }
 
@@ -146,8 +150,7 @@ lun_as_victim(struct lun *l, struct rival *r)
     if (!st.own_initiator)
         r->promise = notice_read(l->opt.rundir, l->opt.name, NOTICE_PROMISE,
                                  l->opt.host_number);
-    r->clearing =
-        !l->opt.path_fence && notice_is_clearing(l->opt.rundir, l->opt.name);
+    r->clearing = notice_is_clearing(l->opt.rundir, l->opt.name);
 }
 
 bool
@@ -195,6 +198,18 @@ or_restart(int err)
                                                                   : err;
 }
 
+/* An NVMe host waits for this, even if the rest of its fence fails. */
+static void
+report_abort(struct lun *l, const struct fence *f)
+{
+    struct lun_status st;
+
+    lun_get_status(l, &st);
+    if (st.nvme && f->ordinary)
+        notice_post(l->opt.rundir, l->opt.name, NOTICE_ABORTED, f->host,
+                    f->ordinary);
+}
+
 static int
 preempt(struct lun *l, struct fence *f, const struct lun_via *via)
 {
@@ -209,6 +224,7 @@ preempt(struct lun *l, struct fence *f, const struct lun_via *via)
         if (!err && results[i] < 0 && results[i] != -EBADE)
             err = results[i];
     }
+    report_abort(l, f);
     return err;
 }
 
@@ -362,6 +378,60 @@ ask_for_promise(struct lun *l, struct fence *f, struct progress *p,
     return r.promise != 0;
 }
 
+static void
+announce_reset(struct lun *l, enum notice what, uint64_t ms)
+{
+    notice_post(l->opt.rundir, l->opt.name, what, l->opt.host_number,
+                ms ? clock_real_ms() + ms : 0);
+}
+
+static enum shared_reset_step
+consult_on_reset(struct lun *l, struct shared_reset *s, uint32_t generation)
+{
+    bool asked_all = !s->peers.follows;
+    struct lun_status st;
+
+    if (s->sent || !l->opt.ask_own_writes || l->opt.nmembers < 2)
+        return SHARED_RESET_SEND;
+    announce_reset(l, NOTICE_RESET_DUE, RESUME_MS);
+    if (!shared_reset_may_ask(s, generation, clock_real_ms()))
+        return SHARED_RESET_WAIT;
+    lun_get_status(l, &st);
+    memcpy(s->peers.id, st.id, sizeof st.id);
+    l->opt.ask_own_writes(l->opt.opaque, &s->peers);
+    return shared_reset_next(s, asked_all, clock_real_ms());
+}
+
+/* For a host's fence of its own old keys: lun/fence/shared_reset.h. */
+static int
+share_reset(struct lun *l, struct fence *f, const struct lun_via *via)
+{
+    enum shared_reset_step step =
+        consult_on_reset(l, &f->shared, f->expected.generation);
+    int err = 0;
+
+    if (step == SHARED_RESET_WAIT) {
+        pause_for(l, 2 * RIVAL_MS, via->deadline_ms);
+        return 0;
+    }
+    if (step == SHARED_RESET_DONE) {
+        log_info("lun %s: another host's LUN RESET has ended this host's old "
+                 "writes",
+                 l->opt.name);
+        fence_shares_reset(f);
+    } else {
+        f->shared.sent = true;
+        announce_reset(l, NOTICE_RESETTING,
+                       (uint64_t)clock_left_ms(via->deadline_ms, clock_ms()) +
+                           RESUME_MS);
+        err = reset(l, f, via);
+    }
+    if (err != -ETIMEDOUT)
+        announce_reset(l, NOTICE_RESETTING, 0);
+    announce_reset(l, NOTICE_RESET_DUE, 0);
+    return err;
+}
+
 /* A host that has lost all its paths meanwhile cannot serve the client that
  * asked.  Its fence would only cost the next peer a LUN RESET.
  *
@@ -403,8 +473,12 @@ take_step(struct lun *l, struct fence *f, struct lun_via *via,
         return -EIDRM;
     if (l->outages != p->outages)
         return -ENOLINK;
-    if (step == FENCE_PREEMPT)
+    if (step == FENCE_PREEMPT) {
+        f->shared.gone_ms = 0;
         return or_restart(preempt(l, f, via));
+    }
+    if (step == FENCE_RESET && f->no_new_keys)
+        return or_restart(share_reset(l, f, via));
     if (step == FENCE_RESET)
         return or_restart(reset(l, f, via));
     pause_for(l, f->wait_ms, via->deadline_ms);
@@ -475,9 +549,8 @@ try_fence(struct lun *l, unsigned host, uint64_t deadline_ms)
         fence_file_save(l->opt.rundir, l->opt.name, &result);
         notice_post(l->opt.rundir, l->opt.name, NOTICE_RECEIPT, host, true);
     }
-    if (t->fence.aborted)
-        notice_post(l->opt.rundir, l->opt.name, NOTICE_ABORTED, host,
-                    t->fence.ordinary);
+    if (!err) /* its abort may have been late */
+        report_abort(l, &t->fence);
     if (!err && host != FENCE_NO_HOST)
         fence_file_end(l->opt.rundir, l->opt.name, host);
     free(t);

@@ -121,6 +121,16 @@ ledger_read(const struct lun_options *opt, struct ledger *g)
     return load_with_epoch(fd, opt, g);
 }
 
+int
+ledger_check(const struct lun_options *opt)
+{
+    SCOPED_FD fd = open_locked(opt, O_RDWR | O_CREAT);
+
+    if (fd < 0)
+        return fd;
+    return fdatasync(fd) < 0 ? -errno : 0;
+}
+
 /* epoch_next also syncs the directory, and with it a new file's name. */
 int
 ledger_draw(const struct lun_options *opt, bool all_over, struct ledger *g)

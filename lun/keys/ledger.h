@@ -58,6 +58,12 @@ ledger_has_paths_of(const struct ledger *g, uint64_t key)
 /* ledger_read - works on a disk that cannot be written.  errors: of epoch_last */
 int ledger_read(const struct lun_options *opt, struct ledger *g);
 
+/* ledger_check - would the state directory take a new key now?
+ *
+ * errors:  -errno
+ */
+int ledger_check(const struct lun_options *opt);
+
 /* ledger_draw - raise the epoch.  With all_over, no write so far can take effect. */
 [[nodiscard]] int ledger_draw(const struct lun_options *opt, bool all_over,
                               struct ledger *g);

@@ -23,13 +23,14 @@ struct stored {
     uint64_t key;
     uint32_t version;
     uint32_t pid; /* of the last writer, for 0.6.0 */
+    uint64_t spared; /* the disks without such writes; 0 in a shorter file */
 };
 
 /* Only the first write needs space.  Without it, the process counts as unmarked. */
 void
-writer_mark_set(int fd, uint64_t key)
+writer_mark_set(int fd, uint64_t key, uint64_t disks)
 {
-    const struct stored s = {key, VERSION, (uint32_t)getpid()};
+    const struct stored s = {key, VERSION, (uint32_t)getpid(), ~disks};
 
     (void)!pwrite(fd, &s, sizeof s, 0);
 }
@@ -57,11 +58,13 @@ writer_mark_exists(int fd)
 }
 
 void
-writer_doubt_add(struct writer_doubt *d, const struct ledger *g, uint64_t key)
+writer_doubt_add(struct writer_doubt *d, const struct ledger *g, uint64_t key,
+                 uint64_t disks)
 {
     if (ledger_is_over(g, key))
         return;
     d->any = true;
+    d->disks |= disks;
     if (key && (!d->oldest || ledger_age(g, key) > ledger_age(g, d->oldest)))
         d->oldest = key;
     if (key && (!d->newest || ledger_age(g, key) < ledger_age(g, d->newest)))
@@ -81,10 +84,10 @@ collect(const struct collection *c, const char *path)
     struct stored s = load(fd);
 
     if (s.key)
-        writer_doubt_add(c->doubt, c->ledger, s.key);
+        writer_doubt_add(c->doubt, c->ledger, s.key, ~s.spared);
     /* A file that cannot be opened cannot be locked either. */
     if (s.version != VERSION && flock(fd, LOCK_SH | LOCK_NB) < 0)
-        writer_doubt_add(c->doubt, c->ledger, c->ledger->used);
+        writer_doubt_add(c->doubt, c->ledger, c->ledger->used, WRITER_ANY_DISK);
 }
 
 /* That process is running, or has not stopped cleanly. */
@@ -99,7 +102,7 @@ require_mark(void *collection, const char *process)
     SCOPED_FD fd = shared_open(path, O_RDONLY, 0);
 
     if (strcmp(process, c->opt->process) != 0 && !writer_mark_exists(fd))
-        writer_doubt_add(c->doubt, c->ledger, c->ledger->used);
+        writer_doubt_add(c->doubt, c->ledger, c->ledger->used, WRITER_ANY_DISK);
     return 0;
 }
 

@@ -12,25 +12,29 @@
 
 #include "lun/keys/ledger.h"
 
+/* A set of paths has one bit for each: path_bit in lun/block/base/path_set.h. */
+constexpr uint64_t WRITER_ANY_DISK = UINT64_MAX;
+
 /* Which keys of a host may have writes in the array.  Starts zeroed. */
 struct writer_doubt {
     bool any;
     uint64_t oldest, newest; /* 0: the epoch was lost */
+    uint64_t disks;          /* the paths that may have them */
 };
 
-/* writer_mark_set - key may have such writes; 0 clears the mark.
+/* writer_mark_set - key may have such writes on these disks; 0 clears the mark.
  * writer_mark_get - that key, or 0.
  * writer_mark_exists - has the file a mark, even a cleared one?
  *
  * shapes:  fd is that of the lock file; to set a mark, the caller holds the lock
  */
-void writer_mark_set(int fd, uint64_t key);
+void writer_mark_set(int fd, uint64_t key, uint64_t disks);
 uint64_t writer_mark_get(int fd);
 bool writer_mark_exists(int fd);
 
 /* writer_doubt_add - add key, unless g shows that its writes are over. */
 void writer_doubt_add(struct writer_doubt *d, const struct ledger *g,
-                      uint64_t key);
+                      uint64_t key, uint64_t disks);
 
 /* writer_marks_collect - add the marks of the host's other processes, running or not.
  *

@@ -122,14 +122,13 @@ report_registration(const struct lun_status *st)
     char key[17];
 
     snprintf(key, sizeof key, "%016" PRIx64, st->key);
-    return json_pack("{s:s, s:o, s:s?, s:s*, s:o*}", "state",
+    return json_pack("{s:s, s:o, s:s?, s:s*}", "state",
                      registrations[st->registration], "number",
                      st->registration_no
                          ? json_integer((json_int_t)st->registration_no)
                          : json_null(),
                      "key", st->key ? key : NULL, "keyless_path",
-                     st->keyless_path[0] ? st->keyless_path : NULL,
-                     "unfenced_path", st->unfenced_path ? json_true() : NULL);
+                     st->keyless_path[0] ? st->keyless_path : NULL);
 }
 
 static json_t *
@@ -187,6 +186,14 @@ report_view(const struct lun_view *view, uint64_t size)
 }
 
 json_t *
+report_quiesce(const struct lun_status *st)
+{
+    bool bounded = st->quiesce_ms != 0 && st->quiesce_ms != CLOCK_NEVER;
+
+    return bounded ? json_integer((json_int_t)st->quiesce_ms) : NULL;
+}
+
+json_t *
 report_lun(struct lun *l, const struct monitor_status *st)
 {
     const struct lun_status *lun = &st->lun;
@@ -194,7 +201,7 @@ report_lun(struct lun *l, const struct monitor_status *st)
 
     return json_pack(
         "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:I, s:I, s:I, "
-        "s:o}",
+        "s:I, s:I, s:o*, s:o}",
         "id", lun->id[0] ? report_text(lun->id) : json_null(), "array",
         report_array(&lun->array), "size",
         lun->known ? json_integer((json_int_t)lun->size) : json_null(),
@@ -204,7 +211,9 @@ report_lun(struct lun *l, const struct monitor_status *st)
         report_probe(st, now_ms), "registration", report_registration(lun),
         "reservation", report_reservation(l, lun), "inflight",
         (json_int_t)lun->inflight, "orphans", (json_int_t)lun->orphans,
-        "orphan_reads", (json_int_t)lun->orphan_reads, "view",
+        "orphan_reads", (json_int_t)lun->orphan_reads, "held_writes",
+        (json_int_t)lun->held, "held_writes_total", (json_int_t)lun->held_total,
+        "quiesce_ms", report_quiesce(lun), "view",
         lun->known ? report_view(&lun->view, lun->size) : json_null());
 }
 

@@ -11,6 +11,9 @@
 /* report_view - a host's view of a LUN of size bytes; NULL: out of memory. */
 json_t *report_view(const struct lun_view *view, uint64_t size);
 
+/* report_quiesce - lun_status.quiesce_ms; NULL if there is no such bound. */
+json_t *report_quiesce(const struct lun_status *st);
+
 /* report_lun - what is known of a LUN's own paths, as a JSON object:
  *
  *   {"id", "array": {"vendor", "product", "revision"}, "size", "block_size",

@@ -147,6 +147,7 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
 
     monitor_get(r->monitor, m);
     router_weigh_protection(r, &m->lun);
+    router_weigh_own_writes(r);
     if (!moving)
         router_learn(r, &m->lun);
     router_want(r, m, &keys, &want);
@@ -185,7 +186,8 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
         .local_returning = is_returning(r, m),
         .local_reconnects = m->lun.reconnecting,
         .can_reconnect = m->lun.can_reconnect,
-        .path_fence = m->lun.path_fence,
+        .local_abort_ms = m->lun.abort_ms,
+        .local_holds = m->lun.held > 0,
         .unsaved = r->save_error != 0,
         .local_dead_path = m->lun.paths_good < m->lun.paths_known ||
                            m->verdict.paths_removed > 0,
@@ -222,6 +224,7 @@ tell_requests(struct router *r, const struct route_view *view)
         .stalled_ms = r->route.stalled_ms,
         .suspects = r->suspects.n > 0,
         .fenced = suspects_always_fenced(&r->suspects),
+        .doubts_local = r->doubts_local,
         .failing = route_is_last_resort(&r->route_opt, view),
     };
 

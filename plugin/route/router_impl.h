@@ -163,6 +163,7 @@ struct router {
     uint64_t save_ms;      /* of that try */
     struct drain drain;
     struct retry retry;
+    bool doubts_local; /* as in gate_facts */
     /* Peers that were read-only, and those of them that became writable at
      * lifted_ms, with no local probe since. */
     uint64_t were_readonly, lifted, lifted_ms;
@@ -320,6 +321,10 @@ int router_save_move(struct router *r, int to);
  * local: the local paths stay on record, though no route uses them */
 int router_save_carrier(struct router *r, bool local);
 
+/* router_weigh_own_writes - follow whether local writes that Linux has returned may
+ * still take effect. */
+void router_weigh_own_writes(struct router *r);
+
 /* router_tend_suspects - between two moves: choose between fencing and waiting,
  * carry out confirm-dead, and see whose writes have ended. */
 void router_tend_suspects(struct router *r, const struct route_view *view);
@@ -336,9 +341,6 @@ void router_writes_ended(struct router *r, const char *name, uint64_t serial);
 
 /* router_fence_failed - suspects_fence_failed, logged and saved. */
 bool router_fence_failed(struct router *r, int to);
-
-/* router_doubt_own_fence - suspects_doubt_self, if the LUN is on NVMe. */
-void router_doubt_own_fence(struct router *r);
 
 /* router_retry_fences - between two moves: act on suspects_needs_retry.
  * router_end_retries - stop that. */

@@ -249,8 +249,6 @@ hear_peer(struct router *r, struct news *n)
     refusal = session_refusal(r->move.asked);
     if (r->move.fences_us && !session_may_fence(r->move.asked))
         lun_note_fence(r->lun, LUN_FENCE_WITHDRAWN);
-    else if (r->move.fences_us)
-        LOCKED(&r->lock, suspects_self_tried(&r->suspects));
     stop_asking(r);
     /* Our state was lost, and the clock was late when we began anew. */
     if (refusal.newest >= r->route.generation && !r->move.renumbered) {
@@ -269,6 +267,7 @@ hear_peer(struct router *r, struct news *n)
         e == -EAGAIN && limit_allow(&r->repeats, clock_ms(), &withheld);
     n->ev.called_off =
         refusal.cause == EXPORT_FENCING && fence_has_not_begun(r);
+    n->ev.recovering = refusal.cause == EXPORT_RECOVERING;
     n->ev.fencing = refusal.cause == EXPORT_FENCING && !n->ev.called_off;
     /* A new key may need the very PREEMPT that the array refuses.  The peer has
      * given its fence up, and the old key has no write to be fenced. */
@@ -643,14 +642,14 @@ record_fences(struct router *r, int to)
 }
 
 /* No write has to wait for those that were fenced, nor for those that the new
- * route's proxy has waited for. */
+ * route's proxy or the registration has waited for. */
 static void
 release_ranges(struct router *r, int to)
 {
     for (int i = ROUTE_SELF; i < (int)r->route_opt.npeers; i++) {
         struct suspect host = router_host(r, i);
 
-        if ((r->suspects.fences || (i == to && i != ROUTE_SELF)) &&
+        if ((r->suspects.fences || i == to) &&
             !suspects_is_deferred(suspects_find(&r->suspects, host.name)))
             gate_clear(&r->gate, i, gate_serial(&r->gate));
     }
@@ -700,7 +699,6 @@ arrive_home(struct router *r, struct news *n)
     lun_get_status(r->lun, &st);
     if (st.registration != LUN_REGISTERED)
         return failed(n, ROUTE_EV_HOME_FAILED, "fenced again during failback");
-    router_doubt_own_fence(r);
     if (!r->move.prepared && save_home(r, n) < 0)
         return true;
     point_pass(POINT_HOME_SAVED);

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/link/own_writes.h"
 #include "common/link/rival.h"
 #include "common/log.h"
 #include "common/rules.h"
@@ -59,6 +60,14 @@ ask_rival(void *opaque, unsigned victim, struct rival *rival)
     rival_ask(r->opt.cfg, r->opt.lun, victim, rival);
 }
 
+static void
+ask_own_writes(void *opaque, struct own_writes *w)
+{
+    const struct router *r = opaque;
+
+    own_writes_ask(r->opt.cfg, r->opt.lun, w);
+}
+
 static struct lun *
 start_lun(struct router *r)
 {
@@ -68,6 +77,7 @@ start_lun(struct router *r)
     opt.spoiled = r->state.local;
     opt.notify = lun_news;
     opt.ask_rival = ask_rival;
+    opt.ask_own_writes = ask_own_writes;
     opt.opaque = r;
     opt.expected_id = recorded_expected(&r->recorded);
     return lun_create(&opt);

@@ -116,7 +116,7 @@ router_inherit_suspects(struct router *r)
     if (s->local)
         inherit(r, self, false);
     for (size_t i = 0; i < s->npeers && rule_kept(RULE_DISK_SUSPECTS); i++) {
-        /* Releases before 0.6.0 mark only this host, by listing it as a peer. */
+        /* Until 0.6.0, a file lists this host as a peer if its fence has failed. */
         bool is_self = strcmp(s->peers[i], self) == 0;
 
         inherit(r, s->peers[i], is_self || (s->unfenced >> i & 1));
@@ -245,20 +245,50 @@ choose_fencing(struct router *r, const struct route_view *view)
 }
 
 void
-router_tend_suspects(struct router *r, const struct route_view *view)
+router_weigh_own_writes(struct router *r)
+{
+    struct lun_status st;
+
+    lun_get_status(r->lun, &st);
+    r->doubts_local = r->suspects.has_keys && r->opt.lun->path_fence &&
+                      !st.own_initiator &&
+                      st.reservation != LUN_RESERVATION_DISABLED &&
+                      rule_kept(RULE_UNRESERVED);
+    LOCKED(&r->lock, suspects_doubt_local(&r->suspects,
+                                          r->doubts_local && !st.writes_over));
+}
+
+/* Those of the open route do not count: one may have failed just now. */
+static void
+settle_own_writes(struct router *r)
 {
     const char *name = r->opt.cfg->self->name;
-    const struct suspect *self;
+    const struct suspect *self = suspects_find(&r->suspects, name);
+    uint64_t serial = gate_serial(&r->gate) - !r->route.left;
+    struct lun_status st;
 
+    lun_get_status(r->lun, &st);
+    if (r->suspects.fences) {
+        if (self && self->unfenced && st.writes_over)
+            router_writes_ended(r, name, serial);
+        return;
+    }
+    unsigned left = st.writes_over ? gate_clear(&r->gate, ROUTE_SELF, serial)
+                                   : gate_settle(&r->gate);
+
+    /* A predecessor's writes have no ranges: the next arrival judges those. */
+    if (left == 0 && self && !self->inherited)
+        router_writes_ended(r, name, 0);
+}
+
+void
+router_tend_suspects(struct router *r, const struct route_view *view)
+{
     choose_fencing(r, view);
     forget_dead(r);
     if (r->save_error && clock_ms() >= r->save_ms + SAVE_RETRY_MS)
         save_now(r);
-    if (r->suspects.fences)
-        return;
-    /* A predecessor's writes have no ranges: the next arrival judges those. */
-    self = suspects_find(&r->suspects, name);
-    if (gate_settle(&r->gate) == 0 && self && !self->inherited)
-        router_writes_ended(r, name, 0);
-    hear_answer(r);
+    settle_own_writes(r);
+    if (!r->suspects.fences)
+        hear_answer(r);
 }

@@ -41,16 +41,6 @@ router_fence_failed(struct router *r, int to)
     return fewer;
 }
 
-void
-router_doubt_own_fence(struct router *r)
-{
-    struct lun_keys keys = {0};
-
-    if (r->suspects.n > 0 && lun_get_keys(r->lun, &keys) && keys.abort_only &&
-        LOCKED(&r->lock, suspects_doubt_self(&r->suspects)))
-        defer(r);
-}
-
 static void *
 fence_locally(void *opaque)
 {

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/link/own_writes.h"
 #include "common/link/rival.h"
 #include "common/log.h"
 #include "common/rules.h"
@@ -106,6 +107,14 @@ ask_rival(void *opaque, unsigned victim, struct rival *r)
     rival_ask(s->hosts, s->config, victim, r);
 }
 
+static void
+ask_own_writes(void *opaque, struct own_writes *w)
+{
+    const struct share *s = opaque;
+
+    own_writes_ask(s->hosts, s->config, w);
+}
+
 static int
 open_parts(struct share *s)
 {
@@ -117,6 +126,7 @@ open_parts(struct share *s)
     opt.heir = true;
     opt.notify = lun_news;
     opt.ask_rival = ask_rival;
+    opt.ask_own_writes = ask_own_writes;
     opt.opaque = s;
     s->lun = lun_create(&opt);
     return s->lun ? start_monitor(s) : -errno;
@@ -187,7 +197,6 @@ share_mark_locked(struct share *s)
     lun_get_status(s->lun, &st);
     if (!busy && st.spoiled)
         return;
-    share_carried_save_locked(s, &st);
     s->marked = busy;
     mark_path(s, path);
     if ((busy ? mknod(path, S_IFREG | 0600, 0) : unlink(path)) < 0 && busy)
@@ -222,7 +231,6 @@ look_locked(struct share *s, struct monitor_status *seen,
     s->pathless = !verdict_usable(&seen->verdict) && !st.wrong_id;
     s->latency_ms = monitor_reserve_ms(seen);
     share_left_tend_locked(s, &st);
-    share_carried_save_locked(s, &st);
     share_fence_follow_locked(
         s, share_find_key_locked(s, &k, SHARE_CALM_KEY_MS) ? &k : NULL);
     /* Only the reservation keeps a host without a key from writing.  detourctl gone
@@ -235,7 +243,7 @@ look_locked(struct share *s, struct monitor_status *seen,
             s->stalled && !st.wrong_id &&
             verdict_wait_ms(&seen->verdict, clock_ms()) < VERDICT_PATIENCE_MS,
         .why = st.wrong_id ? "the device is another LUN" : seen->verdict.reason,
-        .drain = s->drain,
+        .drain = s->drain && !s->fencing, /* a fence needs the registration */
         .arbiter = s->config->fence == CONFIG_FENCE_PR,
         .gentle = (config_lun_is_kernel(s->config) || n.pending == 0) &&
                   rule_kept(RULE_CLOSE),

@@ -137,17 +137,14 @@ void share_get_status(struct share *s, struct share_status *st);
 
 /* share_carried_report - carried writes that no session shows:
  *
- *   {"doubt": on NVMe, the array may hold a write that this host has carried:
- *             {"epoch": of its key, or 0; "age_s"}; or missing,
- *    "carriers": peers have carried this host's writes before its boot:
+ *   {"carriers": peers have carried this host's writes before its boot:
  *             {"unfenced": {HOST: no plugin has ended them yet}, "age_s"};
  *             or missing}
  *
- * shapes:  heard_ms as in share_fence_ask
  * errors:  NULL without memory
  * threads: any
  */
-json_t *share_carried_report(struct share *s, const _Atomic uint64_t *heard_ms);
+json_t *share_carried_report(struct share *s);
 
 /* share_each_session - call f for every session, under the share's lock. */
 void share_each_session(struct share *s,

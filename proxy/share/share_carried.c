@@ -1,12 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Remembers carried writes that no session shows any more, for detourctl gone.
+/* Remembers which peers carried this host's writes before its boot, for detourctl gone.
  *
- * As a carrier: on NVMe, a host cannot end a write that Linux has failed.  The
- * client has it fenced, but may die first.
- *
- * As a client: after a boot, the plugins' state files name the peers that carried
- * their writes.  A plugin fences those when it starts, but its VMs may start
- * elsewhere first. */
+ * The plugins' state files name them.  A plugin fences those peers when it starts,
+ * but its VMs may start elsewhere first. */
 #include <dirent.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -16,71 +12,11 @@
 #include <unistd.h>
 
 #include "common/file/shared.h"
-#include "lun/keys/key.h"
-#include "lun/keys/notice.h"
 #include "common/file/state.h"
 #include "proxy/share/share_impl.h"
 
 /* A client that has outlived such a write by this long has dealt with it. */
 #define OUTLIVED_MS 300000
-
-/* ---- writes that this host has carried ----------------------------------- */
-
-/* The newer of this process's and its predecessor's. */
-static struct lun_doubt
-doubt_locked(const struct share *s, const struct lun_status *st)
-{
-    return st->doubt.since_ms ? st->doubt : s->carried.inherited;
-}
-
-void
-share_carried_save_locked(struct share *s, const struct lun_status *st)
-{
-    struct lun_doubt d = doubt_locked(s, st);
-    bool recent = d.since_ms && clock_ms() < d.since_ms + OUTLIVED_MS;
-    uint64_t key = recent ? d.key : 0;
-
-    if (key != s->carried.saved_key)
-        notice_post(s->hosts->rundir, s->config->name, NOTICE_CARRIED,
-                    s->hosts->self->number, key);
-    s->carried.saved_key = key;
-}
-
-static bool
-all_have_outlived(const struct share *s, uint64_t since_ms,
-                  const _Atomic uint64_t *heard_ms)
-{
-    for (size_t i = 0; i < s->config->nhosts; i++) {
-        const struct config_host *h = s->config->hosts[i];
-        uint64_t last_ms = heard_ms[h - s->hosts->hosts];
-        bool died_before = last_ms && last_ms + OUTLIVED_MS < since_ms;
-
-        if (h != s->hosts->self && !died_before &&
-            last_ms < since_ms + OUTLIVED_MS)
-            return false;
-    }
-    return true;
-}
-
-/* returns: NULL if there is none */
-static json_t *
-report_doubt_locked(const struct share *s, const _Atomic uint64_t *heard_ms)
-{
-    struct lun_status st = {0};
-    struct key key = {0};
-    struct lun_doubt d;
-
-    if (s->open)
-        lun_get_status(s->lun, &st);
-    d = doubt_locked(s, &st);
-    if (!d.since_ms || all_have_outlived(s, d.since_ms, heard_ms))
-        return NULL;
-    key_unpack(d.key, &key);
-    return json_pack("{s:I, s:f}", "epoch", (json_int_t)key.epoch, "age_s",
-                     (double)(clock_ms() - d.since_ms) / 1000);
-}
-
-/* ---- peers that have carried this host's writes -------------------------- */
 
 static uint64_t
 peers_in_file(const struct share *s, const char *name)
@@ -173,19 +109,12 @@ report_carriers_locked(const struct share *s)
                      (double)age_ms / 1000);
 }
 
-/* ---- both ---------------------------------------------------------------- */
-
 void
 share_carried_init(struct share *s)
 {
-    uint64_t key = notice_read(s->hosts->rundir, s->config->name,
-                               NOTICE_CARRIED, s->hosts->self->number);
     char path[PATH_MAX];
 
     s->carried.began_ms = clock_ms();
-    s->carried.saved_key = key;
-    if (key)
-        s->carried.inherited = (struct lun_doubt){key, s->carried.began_ms};
     booted_path(s, path);
     if (access(path, F_OK) < 0)
         s->carried.carriers = s->carried.unfenced = peers_in_state_files(s);
@@ -194,9 +123,8 @@ share_carried_init(struct share *s)
 }
 
 json_t *
-share_carried_report(struct share *s, const _Atomic uint64_t *heard_ms)
+share_carried_report(struct share *s)
 {
     SCOPED_LOCK(&s->lock);
-    return json_pack("{s:o*, s:o*}", "doubt", report_doubt_locked(s, heard_ms),
-                     "carriers", report_carriers_locked(s));
+    return json_pack("{s:o*}", "carriers", report_carriers_locked(s));
 }

@@ -74,8 +74,6 @@ struct share {
         bool asking;       /* that thread runs */
     } behind;
     struct {
-        struct lun_doubt inherited; /* from the predecessor */
-        uint64_t saved_key;         /* in NOTICE_CARRIED */
         uint64_t began_ms;
         /* Sets of members.  They carried this host's writes before its boot. */
         uint64_t carriers;
@@ -87,11 +85,9 @@ struct share {
 void share_left_tend_locked(struct share *s, const struct lun_status *st);
 
 /* share_carried_init - read what earlier processes and boots have left.
- * share_carried_follow_locked - for the keeper.  Unlocks to read the state files.
- * share_carried_save_locked - keep st->doubt for a successor. */
+ * share_carried_follow_locked - for the keeper.  Unlocks to read the state files. */
 void share_carried_init(struct share *s);
 void share_carried_follow_locked(struct share *s);
-void share_carried_save_locked(struct share *s, const struct lun_status *st);
 
 /* share_fence_follow_locked - for the keeper: note the members' keys; k is NULL
  * without a recent reading. */

@@ -77,7 +77,7 @@ is "no directory has more than 40 files" \
 # names it, or else to that of its directory.  It may use only later layers.
 stacks='
 lun/paths lun/open lun/block lun/block/io lun/block/watch lun/block/key \
-    lun/block/disks lun/block/machine lun/block/base lun/iscsi lun/registration \
+    lun/block/lost lun/block/disks lun/block/machine lun/block/base lun/iscsi lun/registration \
     lun/fence/runner lun/reservation lun lun/fence lun/keys lun/helper lun/disk
 plugin plugin/socket plugin/ublk plugin/vhost plugin/front plugin/io plugin/route \
     plugin/route/peers plugin/route/gate plugin/route/decide plugin/incident

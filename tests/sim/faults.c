@@ -25,8 +25,6 @@ fault_step(void)
 #ifdef DETOUR_RULES
 REPLACE(void, point_pass, enum point p)
 {
-    if (p == POINT_SAVE)
-        current->service->chose_a_peer = now;
     if (p != POINT_LINK_WRITTEN && (p < POINT_WRITE_SENT || p > POINT_ANSWERED))
         fault_step();
 }

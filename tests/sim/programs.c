@@ -185,7 +185,6 @@ supervise(void *arg)
         while (s->process->state == PROCESS_ALIVE)
             wait_on(s->process, NEVER);
         s->router = NULL;
-        judge_exit(s);
         trace("%s has exited", s->process->name);
     }
     return NULL;

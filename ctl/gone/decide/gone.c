@@ -355,13 +355,12 @@ is_stuck(const struct gone_share *share, bool blocks)
     return blocks || (!share->settled && share->orphans > 0);
 }
 
-/* Its proxy is clear and keeps serving, but one of its writes may be in the array. */
+/* A proxy of 0.6.0 on NVMe is clear although one of its writes may be in the array. */
 static bool
 has_doubt(const struct gone_share *share, const json_t *line,
           struct gone_target *t)
 {
-    if (!share->has_doubt || (line && !field_true(line, "clear")) ||
-        !rule_kept(RULE_CARRIED))
+    if (!share->has_doubt || (line && !field_true(line, "clear")))
         return false;
     t->carrier = true;
     t->idle_s = share->doubt_age_s;

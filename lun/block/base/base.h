@@ -48,8 +48,9 @@ struct block {
     struct hostlock lock_of_process; /* of those with our name */
     struct block_locks locks;        /* their device locks */
     char *statedir;                  /* NULL with LUN_FENCE_DRAIN */
-    bool wants_path_fence;
-    struct job_group *jobs, *identity_jobs;
+    bool holds_writes;               /* lun_options.path_fence */
+    bool may_inherit; /* an earlier process or boot has not stopped cleanly */
+    struct job_group *jobs, *identity_jobs, *state_jobs;
 
     /* The state of each layer, which no other layer can see. */
     struct block_io *io;
@@ -57,6 +58,7 @@ struct block {
     struct reconnect_shared *reconnect;
     struct key_owner *key;
     struct block_pr *pr;
+    struct block_lost *lost;
     struct block_disks *disks;
 
     /* lun_register's own: claim.h; -1: none yet */
@@ -66,13 +68,11 @@ struct block {
     bool many_paths;    /* the keeper has logged that there are too many */
 
     _Atomic uint64_t last_key;            /* of a registration */
-    _Atomic uint64_t doubt_key, doubt_ms; /* lun_doubt; written in this order */
     atomic_uint refs;
     atomic_uint inflight;
     struct cohort requests;
-    _Atomic uint64_t path_removed_ms; /* clock_real_ms */
     atomic_uint generation;           /* of device */
-    atomic_bool path_fence; /* it is wanted, and prove has seen it work */
+    atomic_bool on_nvme; /* it is known to be, and holds_writes or fences */
     /* written under lock, block_same.c */
     atomic_bool unsure; /* it may be another volume: nothing is to be sent */
     atomic_bool other;  /* it is another volume */
@@ -92,7 +92,7 @@ struct block {
     uint64_t size;
     uint32_t block_size;
     struct device_facts facts; /* of the last device */
-    bool readonly, wrong_id, was_nvme;
+    bool readonly, wrong_id;
     bool stop;
     bool drop_lock;   /* as soon as nothing of ours may still take effect */
     bool marked;      /* block_key_mark_locked has written */
@@ -100,6 +100,7 @@ struct block {
     unsigned orphans, orphan_reads;
     bool preceded; /* by a process whose writes may be in the kernel still:
                       see block_succeed; never set again */
+    bool inherits; /* an NVMe controller may have such writes: io/hold.h */
 };
 
 struct block *block_get(struct block *b);

@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "common/file/slots.h"
+
 #define LOSSY_MS 180000 /* after a path's last lost command */
 
 const struct lun_path *
@@ -57,17 +59,10 @@ path_set_carry(struct path_set *seen, const struct path_set *before,
     return news;
 }
 
-bool
-path_set_is_steady(const struct path_set *now, const struct path_set *before,
-                   uint64_t since_ms)
+uint64_t
+path_bit(const char *name)
 {
-    for (const struct lun_path *p = now->paths; p < now->paths + now->n; p++) {
-        const struct lun_path *old = path_set_find(before, p->name);
-
-        if (!old || old->state != p->state || old->since_ms >= since_ms)
-            return false;
-    }
-    return now->n == before->n;
+    return UINT64_C(1) << slots_sum(name) % 64;
 }
 
 const char *

@@ -30,10 +30,9 @@ const struct lun_path *path_set_find(const struct path_set *s,
 bool path_set_carry(struct path_set *seen, const struct path_set *before,
                     uint64_t now_ms);
 
-/* path_set_is_steady - does now have the paths of before, each in the state that
- * it had before since_ms? */
-bool path_set_is_steady(const struct path_set *now,
-                        const struct path_set *before, uint64_t since_ms);
+/* path_bit - stands for a disk in a set that all processes share.  Disks can have the
+ * same bit. */
+uint64_t path_bit(const char *name);
 
 /* path_set_lossy - the name of the good path that has lost commands in the
  * last minutes; "" unless there is exactly one, and another path to use instead. */

@@ -234,25 +234,6 @@ gather_nvme(const struct device *d, struct lun_path *paths)
     return n;
 }
 
-/* Linux sends no event for a controller that fails, so b->paths can be behind. */
-bool
-block_controllers_changed(struct block *b, const struct device *d,
-                          uint64_t sent_ms)
-{
-    unsigned failures = sysfs_failures();
-    struct path_set now;
-    uint64_t age_ms, now_ms;
-
-    now.n = gather_nvme(d, now.paths);
-    if (now.n == 0 || sysfs_failures() != failures)
-        return true;
-    SCOPED_LOCK(&b->lock);
-    now_ms = clock_ms();
-    age_ms = clock_real_ms() - sent_ms;
-    return b->path_removed_ms >= sent_ms ||
-           !path_set_is_steady(&now, &b->paths, now_ms - MIN(age_ms, now_ms));
-}
-
 /* ---- any --------------------------------------------------------- */
 
 void

@@ -27,18 +27,21 @@
 
 /* ---- which disks ------------------------------------------------- */
 
-/* Those below d, or the one that it is (a part of). */
-static void
-find_disks(const struct device *d, struct block_slaves *disks)
+struct block_slaves
+block_disks_of(const struct device *d)
 {
-    size_t n = sysfs_disks(d->name, disks->names, LUN_PATH_MAX);
+    struct block_slaves disks = {.n = 0};
 
-    disks->n = n < LUN_PATH_MAX ? n : LUN_PATH_MAX;
-    if (n > 0 || d->multipath || d->file)
-        return;
-    if (!sysfs_whole_disk(d->name, disks->names[0]))
-        strcpy(disks->names[0], d->name);
-    disks->n = 1;
+    if (!d)
+        return disks;
+    disks.n = sysfs_disks(d->name, disks.names, LUN_PATH_MAX);
+    disks.n = MIN(disks.n, LUN_PATH_MAX);
+    if (disks.n > 0 || d->multipath || d->file)
+        return disks;
+    if (!sysfs_whole_disk(d->name, disks.names[0]))
+        strcpy(disks.names[0], d->name);
+    disks.n = 1;
+    return disks;
 }
 
 struct block_slaves
@@ -49,8 +52,7 @@ block_all_disks(struct block *b)
     struct device *d =
         LOCKED(&b->lock, b->device ? device_get(b->device) : NULL);
 
-    if (d)
-        find_disks(d, &disks);
+    disks = block_disks_of(d);
     device_put(d);
     SCOPED_LOCK(&b->lock);
     if (sysfs_failures() == failures)
@@ -70,7 +72,7 @@ block_is_paused_locked(struct block *b)
     if (b->device && pause_stops_any(&b->disks->pauses)) {
         struct block_slaves disks;
 
-        find_disks(b->device, &disks);
+        disks = block_disks_of(b->device);
         for (size_t i = 0; i < disks.n; i++)
             if (block_disk_is_paused(b, disks.names[i]))
                 b->disks->resumed_ms = clock_ms() + RESUME_MS;
@@ -138,7 +140,7 @@ block_same_has_doubts(struct block *b)
 void
 block_same_open_locked(struct block *b)
 {
-    find_disks(b->device, &b->disks->listed);
+    b->disks->listed = block_disks_of(b->device);
     raise_locked(b, &b->disks->listed, "",
                  b->other ? DOUBT_REPORTED : DOUBT_OPENED);
 }
@@ -413,7 +415,7 @@ block_same_tend(struct block *b)
     pthread_mutex_unlock(&b->lock);
     if (doubted || !named) {
         send_questions_early(b);
-        find_disks(b->device, &disks);
+        disks = block_disks_of(b->device);
         LOCKED(&b->lock, learn_name_locked(b, &disks));
     }
     for (size_t i = 0; doubted && i < disks.n; i++) {

@@ -37,10 +37,6 @@ void block_paths_gather(const struct device *d, const struct lun_path *whole,
                         const struct dm_map *map,
                         const struct multipathd_map *daemon,
                         struct path_set *seen);
-/* block_controllers_changed - may a path of the NVMe namespace d have failed,
- * returned or gone since sent_ms, a time of clock_real_ms?  No lock. */
-bool block_controllers_changed(struct block *b, const struct device *d,
-                               uint64_t sent_ms);
 size_t block_get_paths(void *b, struct lun_path *paths, size_t max);
 /* block_slaves_has - is the name in the list? */
 bool block_slaves_has(const struct block_slaves *s, const char *name);
@@ -65,7 +61,9 @@ bool block_same_avoids(struct block *b, const char *disk);
 
 /* ---- block_same.c ------------------------------------------------ */
 
-/* block_all_disks - those below the device, or the one that it is.  No lock. */
+/* block_disks_of - those below d, or the one that it is a part of.  d may be NULL.
+ * block_all_disks - the same for the device; the last answer if sysfs fails.  No lock. */
+struct block_slaves block_disks_of(const struct device *d);
 struct block_slaves block_all_disks(struct block *b);
 
 /* block_disk_is_paused - pause_stops.

@@ -277,7 +277,7 @@ count_locked(struct block_queue *q, const struct lun_io *io, bool up)
 static uint64_t
 conflict_of(const struct block_request *r, int error)
 {
-    return error == -EBADE ? r->io.registration_no : 0;
+    return error == -EBADE && !r->has_copy ? r->io.registration_no : 0;
 }
 
 /* dm-multipath passes a path error up only when it has no path left.  That says
@@ -309,14 +309,15 @@ note_given_up(const struct block_request *r, int error)
 {
     struct block *b = r->q->b;
     bool may_be_held = lun_error_class(error) == LUN_CLASS_PATH ||
-                       (error == -EBADE && (r->has_copy || block_unwanted(r)));
+                       (error == -EBADE && block_unwanted(r) && !r->has_copy);
+    uint64_t disks = error == -EBADE ? 0 : WRITER_ANY_DISK;
 
-    if (b->drains || !lun_op_writes(r->io.op) || error >= 0 || !may_be_held)
+    if (b->drains || !lun_op_writes(r->io.op) || error >= 0 || !may_be_held ||
+        r->ticket.over)
         return;
-    b->doubt_key = key_owner_view(b->key).key ?: b->last_key;
-    b->doubt_ms = clock_ms();
     key_owner_note(b->key, (struct key_event){.kind = KEY_EV_WRITE_FAILED,
-                                              .no = r->io.registration_no});
+                                              .no = r->io.registration_no,
+                                              .disks = disks});
 }
 
 /* It has come back to an owner who wants it. */
@@ -328,7 +329,7 @@ done_locked(struct block_request *r, int error)
     r->io.error = error;
     /* After a path error the kernel has given up, but the array may not.
      * Without fences, an EIO has to be taken for the array's answer. */
-    r->io.ended = r->where == BLOCK_OWNER ||
+    r->io.ended = r->where == BLOCK_OWNER || r->ticket.over ||
                   lun_error_class(error) != LUN_CLASS_PATH ||
                   (q->b->drains && error == -EIO);
     r->io.ended &= !r->has_copy;
@@ -368,34 +369,22 @@ give_locked(struct block_request *r,
     return err;
 }
 
-/* A SCSI path is blocked before its writes go to another path.  NVMe repeats a
- * failed controller's writes at once, however recent they are. */
-static bool
-may_be_repeated(const struct block_request *r, int error)
-{
-    const struct device *d = r->q->device;
-
-    if (error == -EBADE && (!d || d->nvme))
-        return true;
-    return clock_real_ms() >= r->sent_ms + PATH_FENCE_SLOW_MS;
-}
-
-/* Linux may have repeated the write: lun/block/io/path_fence.h.  One that was
- * abandoned counts too, because its end lets newer writes pass.
+/* Linux may have repeated the write: lun/block/io/hold.h.  One that was abandoned
+ * counts too, because its end lets newer writes pass.
  *
  * returns: true if r comes back later, by block_queue_returned */
 static bool
 hold_locked(struct block_request *r, int error)
 {
-    if (!r->sent_ms || (error != -EBADE && !r->q->b->wants_path_fence) ||
-        !may_be_repeated(r, error) ||
-        lun_error_class(error) == LUN_CLASS_PATH || !rule_kept(RULE_PATH_FENCE))
+    struct block_queue *q = r->q;
+
+    if (!hold_is_due(r, error, &q->looked))
         return false;
     r->io.error = error;
-    if (give_locked(r, path_fence_give) == 0)
-        return true;
-    r->has_copy = error == -EBADE; /* nothing can check the paths */
-    return false;
+    r->where = BLOCK_WORKER;
+    q->refs++;
+    hold_give(q->b, r);
+    return true;
 }
 
 /* Does a kernel thread carry out this request of the ring? */
@@ -453,11 +442,18 @@ block_queue_drain_locked(struct block_queue *q, struct lun_io **orphans)
 {
     struct io_uring_cqe *cqe;
     uint64_t conflict = 0, c;
+    unsigned batch =
+        0; /* these had completed before the last look at the paths */
 
     while (q->has_ring && io_uring_peek_cqe(&q->ring, &cqe) == 0) {
         struct block_request *r = io_uring_cqe_get_data(cqe);
         int res = cqe->res;
 
+        if (batch == 0) {
+            batch = io_uring_cq_ready(&q->ring);
+            q->looked = false;
+        }
+        batch--;
         io_uring_cqe_seen(&q->ring, cqe);
         if (!r) { /* DATA_WAKE */
             q->poll_armed = false;
@@ -513,6 +509,7 @@ block_queue_returned(struct block_request *r, int error)
     device_put(r->device);
     r->device = NULL;
     pthread_mutex_lock(&q->lock);
+    q->looked = false;
     if (hold_locked(r, error)) {
         pthread_mutex_unlock(&q->lock);
         block_queue_put(q);
@@ -688,7 +685,7 @@ block_submit(void *opaque, struct lun_io *io)
     r->q = q;
     r->done = 0;
     r->has_copy = false;
-    r->sent_ms = lun_op_writes(io->op) && !q->b->drains ? clock_real_ms() : 0;
+    hold_begin(q->b, r);
     lun_tally_begin(io);
     q->b->inflight++;
     r->cohort = cohort_join(&q->b->requests);

@@ -286,11 +286,11 @@ block_worker_give(struct block *b, struct block_request *r)
     return 0;
 }
 
-/* A write that only lacks its flush has been sent, and may need a path's fence. */
+/* Linux may have repeated what has been sent of it. */
 static bool
 is_written(const struct block_request *r)
 {
-    return r->io.op == LUN_WRITE && r->done == r->io.count;
+    return lun_op_writes(r->io.op) && r->done > 0;
 }
 
 static void

@@ -16,7 +16,6 @@ block_io_init(struct block *b)
     pthread_mutex_init(&io->worker_lock, NULL);
     pthread_mutex_init(&io->direct.lock, NULL);
     pthread_cond_init(&io->direct.ended, NULL);
-    pthread_mutex_init(&io->path_fence.lock, NULL);
     pthread_cond_init(&io->worker_wanted, NULL);
     pthread_cond_init(&io->submitter_wanted, NULL);
     b->io = io;
@@ -28,6 +27,9 @@ block_io_status(const struct block *b, struct lun_status *st)
 {
     st->flushing = b->io->flushing > 0;
     st->backlog = b->io->has_capped || b->io->serving >= BLOCK_WORKERS_MAX;
+    st->held = b->io->hold.waiting;
+    st->held_total = b->io->hold.total;
+    st->abort_ms = b->io->hold.abort_ms;
 }
 
 void
@@ -52,7 +54,6 @@ block_io_fini(struct block *b)
     path_test_fini(&io->path_test);
     pthread_cond_destroy(&io->submitter_wanted);
     pthread_cond_destroy(&io->worker_wanted);
-    pthread_mutex_destroy(&io->path_fence.lock);
     pthread_mutex_destroy(&io->worker_lock);
     pthread_cond_destroy(&io->direct.ended);
     pthread_mutex_destroy(&io->direct.lock);

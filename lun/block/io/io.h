@@ -18,6 +18,7 @@
 #define DETOUR_LUN_BLOCK_IO_H
 
 #include "lun/block/base/base.h"
+#include "lun/block/io/hold.h"
 
 enum block_where {
     BLOCK_OWNER,  /* not submitted, or reaped */
@@ -30,9 +31,10 @@ struct block_request {
     struct lun_io io;
     struct block_queue *q;
     uint64_t done;          /* bytes read or written so far */
-    uint64_t sent_ms;       /* clock_real_ms; 0: it needs no path fence */
     uint64_t flush_ticket;  /* the device's, when it was submitted */
     bool has_copy;          /* a failed path that is not fenced may hold it */
+    uint64_t copies;        /* with has_copy: which one, by path_bit */
+    struct hold_ticket ticket;
     struct device *device;  /* while with a worker */
     unsigned shares;        /* of the cap, while it is in the kernel */
     unsigned cohort;        /* its ticket, while it is in flight */
@@ -70,7 +72,7 @@ bool block_bulk_unguarded_locked(const struct block *b);
 /* block_bulk_ms - lun_status.bulk_ms, from what the host's processes announced. */
 uint64_t block_bulk_ms(const struct block *b);
 
-/* block_io_status - fill in lun_status.flushing and .backlog.  Takes no lock. */
+/* block_io_status - fill in the fields of st that are about this directory.  Takes no lock. */
 void block_io_status(const struct block *b, struct lun_status *st);
 
 /* path_test_step - as lun_test_paths.  The monitor only. */
@@ -82,10 +84,8 @@ void block_async_measure(struct block *b, const struct device *d);
 /* block_reaper_retry - start the reaper, if an earlier attempt has failed.  No lock. */
 void block_reaper_retry(struct block *b);
 
-/* path_fence_review - follow prove's record and the array's revision.
- *
- * threads: any that keeps b->opt
- */
-void path_fence_review(struct block *b, uint64_t deadline_ms);
+/* hold_tend - start judging the predecessor's writes when Linux has returned them.
+ * No lock. */
+void hold_tend(struct block *b);
 
 #endif

@@ -8,7 +8,6 @@
 #include "lun/block/io/cap.h"
 #include "lun/block/io/flush.h"
 #include "lun/block/io/io.h"
-#include "lun/block/io/path_fence.h"
 #include "lun/block/io/path_test.h"
 #include "lun/buffers.h"
 
@@ -24,7 +23,7 @@ struct block_list {
 
 struct block_io {
     int reaper_epoll, reaper_wake; /* fixed */
-    struct path_fence path_fence;
+    struct hold hold;
     struct direct_flushes direct;
     struct path_test path_test;
 
@@ -51,7 +50,7 @@ struct block_io {
     atomic_bool has_capped;   /* it is not empty; read without the lock */
     struct cap_account cap;   /* needs no lock */
     bool has_submitter;
-    struct block_list slow; /* completed writes, for path_fence.c */
+    struct block_list held; /* writes that Linux has returned, for hold.c */
 };
 
 struct block_queue {
@@ -74,6 +73,7 @@ struct block_queue {
     unsigned generation;
     bool slot_empty;         /* device is not registered yet */
     unsigned in_async;       /* of in_ring: with IOSQE_ASYNC */
+    bool looked;             /* for hold_is_due */
     bool woken;              /* wake_fd is readable */
     bool interrupted;        /* and no reap has ended for it yet */
     bool poll_armed;         /* a poll of wake_fd is in the ring */

@@ -16,8 +16,6 @@ struct key_actions {
     struct fence fence;
     struct rival rival;
     struct hostlock clearing; /* notice_begin_clearing */
-    struct hostlock turn;
-    struct key_record saved; /* in the turn's file */
 };
 
 /* key_actions_run - carry out a, and put what it gives into r.
@@ -31,13 +29,8 @@ int key_actions_run(struct block *b, struct key_actions *x,
 static inline bool
 key_action_is_command(const struct key_action *a)
 {
-    return a->what >= KEY_DO_CHANGE && a->what <= KEY_DO_ABORT;
+    return a->what == KEY_DO_CHANGE || a->what == KEY_DO_REGISTER;
 }
-
-/* key_actions_record - during a turn: store the record if it has changed, and
- * end the turn unless it is kept. */
-void key_actions_record(struct block *b, struct key_actions *x,
-                        const struct key_record *record, bool keep_turn);
 
 /* The rest changes no key.  Any thread, without a lock. */
 

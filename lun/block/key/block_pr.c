@@ -55,12 +55,6 @@ block_pr_status_locked(const struct block *b, struct lun_status *st)
     st->changed_ms = b->pr->changed_ms;
 }
 
-unsigned
-block_pr_keys_ms(struct block *b)
-{
-    return LOCKED(&b->lock, b->pr->keys_ms);
-}
-
 bool
 block_pr_answered_last(struct block *b, const char *path)
 {
@@ -80,7 +74,6 @@ struct args {
     bool lost_write; /* sg_take_lost_write */
     enum disk_command command; /* of block_pr_send */
     struct lun_keys state;
-    struct lun_array array;
     char statedir[PATH_MAX]; /* for who asks what was proven */
 
     /* for a reset's turn */
@@ -343,27 +336,6 @@ block_pr_test_write(void *b, uint64_t deadline_ms)
     return send_once(b, &(struct args){.send = write_nothing}, deadline_ms);
 }
 
-static int
-inquire(const struct disk *disk, struct args *a)
-{
-    uint8_t data[SG_INQUIRY_LEN];
-    int n = disk_query(disk, DISK_INQUIRE, data);
-
-    if (n >= 0)
-        a->array = kept_names(data, (size_t)n);
-    return n >= 0 || n == -ENOTTY ? 0 : n;
-}
-
-int
-block_pr_array(struct block *b, struct lun_array *array, uint64_t deadline_ms)
-{
-    struct args a = {.send = inquire, .b = b};
-    int err = send_once(b, &a, deadline_ms);
-
-    *array = a.array;
-    return err;
-}
-
 /* ---- registering ------------------------------------------------- */
 
 static void
@@ -434,8 +406,7 @@ command(const struct disk *disk, struct args *a)
     uint64_t sent_ms = clock_ms();
     int err = disk_command(disk, a->command, a->own, a->victim);
 
-    /* An abort also waits for its victim's writes. */
-    if ((!err || err == -EBADE) && a->command != DISK_PREEMPT_ABORT) {
+    if (!err || err == -EBADE) {
         a->b->pr->change_ms = (unsigned)(clock_ms() - sent_ms);
         a->b->pr->changed_ms = clock_ms();
     }
@@ -517,20 +488,6 @@ aborts_partly(const struct disk *disk, const char *statedir)
     return quirk_partial_abort(data, (size_t)n, id, statedir);
 }
 
-/* During a path fence a reading can show both our key and its twin, but not
- * which of them this path has: lun/block/machine/machine_paths.c. */
-static int
-remove_victim(const struct disk *disk, enum disk_command how,
-              const struct args *a)
-{
-    int err = disk_command(disk, how, a->own, a->victim);
-    uint64_t twin = key_twin(a->own);
-
-    return err == -EBADE && a->b->path_fence && twin != a->victim
-               ? disk_command(disk, how, twin, a->victim)
-               : err;
-}
-
 /* An abort on another path has not completed.  Either that path is silent, or
  * the array is working on it.  Only the first case calls for another command.
  *
@@ -559,7 +516,7 @@ preempt_abort(const struct disk *disk, struct args *a)
     if (err)
         return err < 0 ? err : -EOPNOTSUPP;
     LOCKED(&b->lock, aborts_sent(&b->pr->aborts, a->victim, clock_ms()));
-    err = remove_victim(disk, DISK_PREEMPT_ABORT, a);
+    err = disk_command(disk, DISK_PREEMPT_ABORT, a->own, a->victim);
     SCOPED_LOCK(&b->lock);
     aborts_ended(&b->pr->aborts, a->victim, err, clock_ms());
     pthread_cond_broadcast(&b->moved);
@@ -569,7 +526,7 @@ preempt_abort(const struct disk *disk, struct args *a)
 static int
 preempt(const struct disk *disk, struct args *a)
 {
-    return remove_victim(disk, DISK_PREEMPT, a);
+    return disk_command(disk, DISK_PREEMPT, a->own, a->victim);
 }
 
 int
@@ -642,6 +599,7 @@ reset(const struct disk *disk, struct args *a)
     const struct reset_order order = {
         .rundir = a->rundir,
         .lun = a->b->name,
+        .host = a->b->host_number,
         .disk = a->path[0] ? a->path : a->device->name,
         .may_wait = aborts_partly(disk, NULL) != 0, /* or it does not say */
         .number = a->reset_no,

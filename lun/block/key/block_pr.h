@@ -17,10 +17,8 @@
 /* block_pr_create - for b->pr; NULL: no memory.  The caller frees it. */
 struct block_pr *block_pr_create(void);
 
-/* block_pr_status_locked - add how long reservation commands take.
- * block_pr_keys_ms - only lun_status.keys_ms.  No lock. */
+/* block_pr_status_locked - add how long reservation commands take. */
 void block_pr_status_locked(const struct block *b, struct lun_status *st);
-unsigned block_pr_keys_ms(struct block *b);
 
 /* block_pr_answered_last - did this path complete the last command?  No lock. */
 bool block_pr_answered_last(struct block *b, const char *path);
@@ -49,10 +47,6 @@ int block_pr_one_lun(struct block *b);
 int block_pr_send(struct block *b, const char *path, enum disk_command what,
                   uint64_t first, uint64_t second);
 bool block_pr_is_lio(struct block *b, const char *path);
-
-/* block_pr_array - from INQUIRY; empty if the device is not SCSI. */
-int block_pr_array(struct block *b, struct lun_array *array,
-                   uint64_t deadline_ms);
 
 int block_pr_reserve(struct block *b, uint64_t key, uint64_t deadline_ms);
 

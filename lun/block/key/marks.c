@@ -6,10 +6,12 @@
 void
 block_key_mark_locked(struct block *b, uint64_t key)
 {
+    struct key_view v = key_owner_view(b->key);
+
     if (b->drains || b->preceded)
         return;
-    writer_mark_set(b->lock_of_process.fds[0],
-                    key_owner_view(b->key).doubted ?: key);
+    writer_mark_set(b->lock_of_process.fds[0], v.doubted ?: key,
+                    key ? WRITER_ANY_DISK : v.disks);
     b->marked = true;
 }
 

@@ -23,20 +23,12 @@ void key_owner_destroy(struct key_owner *k);
 void key_owner_note(struct key_owner *k, struct key_event ev);
 void key_owner_tell(struct key_owner *k, struct key_event ev);
 
-/* key_owner_ask - tell it KEY_EV_REGISTER, KEY_EV_READING, KEY_EV_WRITE_SLOW or
- * KEY_EV_STOP, and wait until ev.deadline_ms for what follows from that.
+/* key_owner_ask - tell it KEY_EV_REGISTER, KEY_EV_READING or KEY_EV_STOP, and
+ * wait until ev.deadline_ms for what follows from that.
  *
- * errors:  of the registration or of the fence of a path; -ETIMEDOUT
+ * errors:  of the registration; -ETIMEDOUT
  */
 int key_owner_ask(struct key_owner *k, struct key_event ev);
-
-/* key_owner_has_lost_path - key_machine_has_lost_path, unless each such path had
- * failed before sent_ms, a time of clock_real_ms.  The caller holds no lock. */
-bool key_owner_has_lost_path(struct key_owner *k, uint64_t sent_ms);
-
-/* key_owner_has_spared - did this process's last path fence leave the commands of
- * this path alone?  It did if the path has kept its key, or had none. */
-bool key_owner_has_spared(struct key_owner *k, const char *path);
 
 /* key_owner_close - begin no more work, and end all waits; NULL is fine. */
 void key_owner_close(struct key_owner *k);
@@ -47,8 +39,9 @@ struct key_view {
     uint64_t key;         /* 0 unless that stands; a fence may still be owed */
     unsigned causes;      /* of the fence that is owed */
     uint64_t doubted;     /* the key that it is owed for; or 0 */
+    uint64_t disks;       /* as in key_debt */
     uint64_t requested;   /* the key when a peer's fence was last requested */
-    unsigned path_fences; /* as in key_machine */
+    uint64_t fenced_no;   /* as in key_debt */
     bool needs_lock;      /* key_machine_needs_lock */
     bool registering;     /* a REGISTER may be in flight */
 };

@@ -7,6 +7,7 @@
 
 #include "common/clock.h"
 #include "lun/block/disks/disks.h"
+#include "lun/keys/notice.h"
 
 #define ASK_EVERY_MS 500
 
@@ -26,8 +27,11 @@ static int
 send_reset(const struct disk *disk, const struct reset_order *o)
 {
     struct hostlock pause = pause_begin(o->rundir, o->disk);
+    uint64_t sent_ms = clock_real_ms();
     int err = disk_command(disk, DISK_RESET, 0, 0);
 
+    if (!err)
+        notice_post(o->rundir, o->lun, NOTICE_RESET, o->host, sent_ms);
     hostlock_close(&pause);
     return err;
 }

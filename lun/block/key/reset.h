@@ -23,6 +23,7 @@
 
 struct reset_order {
     const char *rundir, *lun;
+    unsigned host;     /* this one's number */
     const char *disk;  /* its name in sysfs */
     bool may_wait;     /* the target is known to keep resets waiting */
     unsigned number;   /* not 0; nothing is sent if *done has it */

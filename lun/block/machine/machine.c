@@ -29,10 +29,6 @@ static const char *const names[] = {
     [KEY_ABORTING] = "aborting",
     [KEY_SEALING] = "sealing",
     [KEY_CHECKING] = "checking",
-    [KEY_TO_TWIN] = "to twin",
-    [KEY_ABORTING_KEY] = "aborting key",
-    [KEY_FROM_TWIN] = "from twin",
-    [KEY_ABORTING_TWIN] = "aborting twin",
     [KEY_STOPPING] = "stopping",
 };
 
@@ -103,27 +99,33 @@ void
 key_settle(struct key_machine *m, unsigned causes)
 {
     m->debt.causes &= ~causes;
-    if (causes & KEY_OWES_PATH)
-        m->debt.path = (struct key_retry){0};
+    if (!m->debt.causes)
+        m->debt.disks = 0;
+}
+
+void
+key_follow_paths(struct key_machine *m, const struct key_result *r)
+{
+    uint64_t disks =
+        m->state >= KEY_ASSESSING ? m->run.doubt.disks : m->debt.disks;
+
+    key_table_follow(&m->table, &r->paths);
+    for (struct key_path *p = m->table.paths; p < m->table.paths + m->table.n;
+         p++)
+        if (p->keeps_login && (disks & path_bit(p->name)))
+            p->logged_in = false;
 }
 
 /* ---- events -------------------------------------------------------------- */
 
 static void
-owe(struct key_machine *m, enum key_cause cause)
+owe_write(struct key_machine *m, uint64_t disks)
 {
     if (m->no <= m->debt.fenced_no)
         return;
-    m->debt.causes |= cause;
+    m->debt.causes |= KEY_OWES_WRITE;
+    m->debt.disks |= disks;
     m->debt.key = m->key;
-}
-
-void
-key_give_up_path_fence(struct key_machine *m)
-{
-    if (m->debt.causes & KEY_OWES_PATH)
-        owe(m, KEY_OWES_WRITE);
-    key_settle(m, KEY_OWES_PATH);
 }
 
 /* A peer's PREEMPT may arrive at any time after the request. */
@@ -149,9 +151,8 @@ hear_of_peer(struct key_machine *m, enum lun_fence_news news)
 static void
 hear_reading(struct key_machine *m, const struct key_event *ev)
 {
-    if (!key_stands(ev->listing, m->key)) {
+    if (!key_is_listed(ev->listing, m->key)) {
         key_lose(m, "another host fenced this host, or the array lost its key");
-        key_give_up_path_fence(m);
         if (m->state == KEY_IDLE)
             m->listing = *ev->listing;
     } else if (ev->listing->key != m->key) {
@@ -160,8 +161,7 @@ hear_reading(struct key_machine *m, const struct key_event *ev)
         m->listing = *ev->listing;
         key_table_follow(&m->table, ev->paths);
         m->most_disks = MAX(m->most_disks, m->table.n);
-        m->check_due =
-            key_path_has_returned(m) || (m->debt.causes & KEY_OWES_PATH);
+        m->check_due = key_path_has_returned(m);
     }
 }
 
@@ -171,17 +171,15 @@ hear_of_registration(struct key_machine *m, const struct key_event *ev)
     switch (ev->kind) {
     case KEY_EV_WRITE_FAILED:
         if (rule_kept(RULE_OWN_KEY))
-            owe(m, KEY_OWES_WRITE);
+            owe_write(m, ev->disks);
+        break;
+    case KEY_EV_WRITE_REPEATED:
+        owe_write(m, ev->disks);
+        key_lose(m, "a lost path may still have a write of this host");
         break;
     case KEY_EV_WRITE_CONFLICTED:
         m->search.round = MAX(m->search.round, 1);
         key_lose(m, CONFLICT);
-        break;
-    case KEY_EV_WRITE_SLOW:
-        owe(m, KEY_OWES_PATH);
-        break;
-    case KEY_EV_WRITE_UNFENCED:
-        m->debt.path.overdue = m->debt.causes & KEY_OWES_PATH;
         break;
     case KEY_EV_REJECTED:
         key_lose(m, CONFLICT);
@@ -202,6 +200,7 @@ key_machine_event(struct key_machine *m, const struct key_event *ev)
     case KEY_EV_START:
         m->debt.causes = ev->causes;
         m->debt.key = ev->key;
+        m->debt.disks = ev->disks;
         break;
     case KEY_EV_REGISTER:
         m->wish = KEY_WANTS_REGISTRATION;
@@ -257,7 +256,7 @@ stopping(struct key_machine *m, const struct key_step *s)
 }
 
 static void
-idle(struct key_machine *m, const struct key_step *s)
+idle(struct key_machine *m)
 {
     if (m->wish == KEY_WANTS_REGISTRATION)
         key_enter(m, KEY_READING);
@@ -265,16 +264,13 @@ idle(struct key_machine *m, const struct key_step *s)
         key_enter(m, KEY_STOPPING);
     else if (m->check_due)
         key_enter(m, KEY_CHECKING);
-    else if (m->debt.causes & KEY_OWES_PATH)
-        key_tend_path_debt(m, s->r->now_ms);
 }
 
 bool
 key_machine_has_work(const struct key_machine *m)
 {
     return m->state != KEY_IDLE || m->wish == KEY_WANTS_REGISTRATION ||
-           m->wish == KEY_WANTS_TO_STOP || m->check_due ||
-           (m->debt.causes & KEY_OWES_PATH);
+           m->wish == KEY_WANTS_TO_STOP || m->check_due;
 }
 
 void
@@ -283,26 +279,22 @@ key_machine_step(struct key_machine *m, const struct key_result *r)
     struct key_step s = {.r = r, .done = m->action.what, .error = r->error};
     struct key_path removed = {.link = KEY_LINK_DOWN};
 
-    key_table_follow(&m->table, &r->paths);
+    key_follow_paths(m, r);
     s.path = key_table_find(&m->table, m->action.path);
     if (!s.path)
         s.path = &removed;
-    if (s.done == KEY_DO_TAKE_TURN && !s.error) {
-        m->run.has_turn = true;
-        m->record = r->record;
-    }
     if (s.done)
         m->others_clear = r->clearing && !m->run.clearing;
     m->action.what = KEY_DO_NOTHING;
     while (!m->action.what && key_machine_has_work(m)) {
         if (m->state == KEY_IDLE)
-            idle(m, &s);
+            idle(m);
         else if (m->state == KEY_STOPPING)
             stopping(m, &s);
         else if (key_machine_is_registering(m))
             key_step_register(m, &s);
         else
-            key_step_paths(m, &s);
+            key_checking(m, &s);
         s = (struct key_step){.r = r, .path = &removed};
     }
 }
@@ -315,17 +307,6 @@ key_machine_needs_lock(const struct key_machine *m)
     return m->wish != KEY_WANTS_NOTHING || key_machine_is_registering(m);
 }
 
-bool
-key_machine_has_lost_path(const struct key_machine *m,
-                          const struct key_table *paths, bool removed)
-{
-    return m->no > m->debt.fenced_no &&
-           key_table_unfailed(paths) <
-               MAX(paths->n, removed ? m->most_disks : 0) &&
-           !key_table_covers(paths, &m->debt.carriers, m->key,
-                             KEY_LINK_BLOCKED);
-}
-
 void
 key_machine_status(const struct key_machine *m, struct lun_status *st)
 {
@@ -336,11 +317,10 @@ key_machine_status(const struct key_machine *m, struct lun_status *st)
         st->registration = LUN_UNREGISTERED;
     st->registration_no = m->no;
     st->key = m->key;
-    st->replacing = !st->spoiled && key_stands(&m->listing, m->key);
+    st->replacing = !st->spoiled && key_is_listed(&m->listing, m->key);
     st->aborting = m->run.clearing || m->others_clear;
     if (key_machine_is_registering(m) && m->action.path[0])
         snprintf(st->key_path, sizeof st->key_path, "%s", m->action.path);
-    st->unfenced_path = m->debt.path.overdue;
     snprintf(st->keyless_path, sizeof st->keyless_path, "%s", m->search.path);
     st->orphans +=
         m->state == KEY_REGISTERING && m->wish != KEY_WANTS_REGISTRATION;

@@ -5,13 +5,15 @@
  * One that has failed, or whose process or boot has ended, is in doubt.  Only
  * these findings end the doubt:
  *
- * - Each path that had the key is logged in.
+ * - Each path that had the key is logged in.  A Fibre Channel path that may have the
+ *   write can return with its old login, so it does not count.
  * - A peer has completed a fence of this host.
  * - Our abort of the key has ended with GOOD.
  * - A LUN RESET has completed that began after the key was gone.
  *
- * For the last two, the working paths first take a temporary key.  Time ends only the
- * waits for a peer and for a login. */
+ * For the last two, the working paths first take a temporary key.  If the one that
+ * sends the abort is in doubt itself, another one aborts that key in a second round.
+ * Time ends only the waits for a peer and for a path. */
 #include <errno.h>
 #include <sys/param.h>
 
@@ -24,6 +26,8 @@
 
 /* An array that has restarted lets its paths log in at about the same time. */
 #define LOGIN_MS 2000
+/* multipathd reinstates them within its polling_interval, by default 5 s. */
+#define REINSTATE_MS 6000
 
 /* ---- evidence ------------------------------------------------------------ */
 
@@ -35,15 +39,6 @@ all_disks_are_logged_in(const struct key_machine *m)
     return key_table_has_logins(&m->table, &all);
 }
 
-/* May an abort have taken key, or an older one, from a path, and not have ended? */
-static bool
-has_unfinished_abort(const struct key_machine *m, uint64_t key)
-{
-    const struct key_carriers *c = &m->record.carriers;
-
-    return m->record.unreadable || (c->key == key && c->paths.n == 0);
-}
-
 /* NVMe has one registration for all paths, so a host can do no more there. */
 bool
 key_paths_are_logged_in(const struct key_machine *m, const struct key_step *s,
@@ -51,19 +46,15 @@ key_paths_are_logged_in(const struct key_machine *m, const struct key_step *s,
 {
     if (s->r->nvme || !key)
         return all_disks_are_logged_in(m);
-    if (m->record.unreadable)
-        return false;
-    return (ledger_has_paths_of(&m->ledger, key) &&
-            key_table_has_logins(&m->table, &m->ledger.paths)) ||
-           key_table_covers(&m->table, &m->record.carriers, key, KEY_LINK_UP);
+    return ledger_has_paths_of(&m->ledger, key) &&
+           key_table_has_logins(&m->table, &m->ledger.paths);
 }
 
 /* An abort takes a key from all paths at once. */
 bool
 key_is_whole(const struct key_machine *m, uint64_t key)
 {
-    return !has_unfinished_abort(m, key) &&
-           (ledger_has_paths_of(&m->ledger, key) || all_disks_are_logged_in(m));
+    return ledger_has_paths_of(&m->ledger, key) || all_disks_are_logged_in(m);
 }
 
 static bool
@@ -96,6 +87,21 @@ predecessor(const struct key_machine *m)
     return key || l->n == 0 ? key : l->keys[0];
 }
 
+/* A single path that is in doubt could end its own commands only by a LUN RESET. */
+static bool
+awaits_second_path(const struct key_machine *m, const struct key_step *s)
+{
+    uint64_t began_ms = m->run.patience_ms - ABORTS_WAIT_MS;
+    size_t running = 0;
+
+    for (size_t i = 0; i < s->r->paths.n; i++)
+        running += s->r->paths.paths[i].logged_in;
+    return key_table_clear(&m->table) == 0 &&
+           key_table_count(&m->table, KEY_LINK_UP) == 1 &&
+           key_is_listed(&m->listing, m->run.doubt.newest) &&
+           s->r->now_ms < began_ms + (running > 1 ? REINSTATE_MS : LOGIN_MS);
+}
+
 static void
 judge_doubt(struct key_machine *m, const struct key_step *s)
 {
@@ -104,7 +110,7 @@ judge_doubt(struct key_machine *m, const struct key_step *s)
 
     m->run.doubt = s->r->doubt;
     m->ledger = s->r->ledger;
-    m->record = s->r->record;
+    key_follow_paths(m, s->r);
     if (d->any)
         m->listing = s->r->listing;
     logged_in = doubted_paths_are_logged_in(m, s);
@@ -116,9 +122,10 @@ judge_doubt(struct key_machine *m, const struct key_step *s)
     if (!m->run.clearing)
         m->run.patience_ms = s->r->now_ms + ABORTS_WAIT_MS;
     m->run.clearing = true;
-    if (logged_in || (key_is_listed(&m->listing, d->oldest) &&
-                      key_is_listed(&m->listing, d->newest) &&
-                      !has_unfinished_abort(m, d->oldest)))
+    if (awaits_second_path(m, s))
+        pause_briefly(m, s);
+    else if (logged_in || (key_is_listed(&m->listing, d->oldest) &&
+                           key_is_listed(&m->listing, d->newest)))
         key_replace_by(m, KEY_TEMPORARY, predecessor(m));
     else
         key_act(m, s, KEY_DO_ASK_PEERS, 0);
@@ -153,6 +160,7 @@ key_assessing(struct key_machine *m, const struct key_step *s)
         pause_briefly(m, s);
     } else if (s->done != KEY_DO_ASSESS) {
         m->run.may_reset = false;
+        m->run.sender = 0;
         key_act(m, s, KEY_DO_ASSESS, 0);
     } else if (s->error) {
         key_finish(m, s, s->error);
@@ -174,14 +182,36 @@ begin_abort(struct key_machine *m, const struct key_step *s)
                 (listed && run->old == key && key_is_whole(m, key) &&
                  run->replaced == m->listing.with_key);
 
+    over &= !run->doubtful;
     if (over && run->replaced == m->listing.total) {
         key_replace_by(m, KEY_ORDINARY, run->made);
         return;
     }
     key_act(m, s, KEY_DO_FENCE, run->made);
-    m->action.from[0] = listed && !has_unfinished_abort(m, key) ? key : 0;
+    m->action.from[0] = listed ? key : 0;
     m->action.options =
         (over ? KEY_ALL_OVER : 0) | (run->may_reset ? KEY_MAY_RESET : 0);
+}
+
+/* The abort has ended the old commands of all paths but its sender. */
+static void
+begin_second_round(struct key_machine *m, const struct key_step *s)
+{
+    if (m->run.sender) { /* no other path has worked, so the old key is gone */
+        key_enter(m, KEY_ASSESSING);
+        return;
+    }
+    m->run.sender = m->run.made;
+    m->run.doubt.disks = m->run.doubtful;
+    key_follow_paths(m, s->r);
+    key_replace_by(m, KEY_TEMPORARY, 0);
+}
+
+static void
+abort_sender(struct key_machine *m, const struct key_step *s)
+{
+    key_act(m, s, KEY_DO_FENCE, m->run.made);
+    m->action.from[0] = m->run.sender;
 }
 
 /* -EIDRM: something else has taken the old key, so the peers are asked.
@@ -193,11 +223,16 @@ key_aborting(struct key_machine *m, const struct key_step *s)
 
     if (!s->done) {
         m->run.patience_ms = s->r->now_ms + 2 * (uint64_t)ABORTS_WAIT_MS;
-        begin_abort(m, s);
+        if (m->run.sender)
+            abort_sender(m, s);
+        else
+            begin_abort(m, s);
     } else if (s->done == KEY_DO_WAIT || (s->error == -ETIMEDOUT && patient)) {
         key_act(m, s, KEY_DO_FENCE, m->run.made);
         m->action.options = KEY_RESUME;
-    } else if (!s->error) {
+    } else if (!s->error && m->run.doubtful) {
+        begin_second_round(m, s);
+    } else if (s->error >= 0) {
         key_replace_by(m, KEY_ORDINARY, m->run.made);
     } else if (s->error == -EAGAIN && patient) {
         pause_briefly(m, s);

@@ -15,7 +15,7 @@ struct key_step {
 };
 
 void key_step_register(struct key_machine *m, const struct key_step *s);
-void key_step_paths(struct key_machine *m, const struct key_step *s);
+void key_checking(struct key_machine *m, const struct key_step *s);
 
 /* The states under the exclusive lock. */
 void key_assessing(struct key_machine *m, const struct key_step *s);
@@ -74,26 +74,17 @@ void key_lose(struct key_machine *m, const char *why);
 /* key_settle - these causes are owed no more. */
 void key_settle(struct key_machine *m, unsigned causes);
 
-/* key_give_up_path_fence - the key cannot fence a single path any more.  If that is
- * owed, the writes are in doubt like failed ones. */
-void key_give_up_path_fence(struct key_machine *m);
+/* key_follow_paths - take the paths from r.  A Fibre Channel path counts as logged in
+ * only if the present doubt does not concern it. */
+void key_follow_paths(struct key_machine *m, const struct key_result *r);
 
 /* key_path_has_returned - may a path that is up lack the key? */
 bool key_path_has_returned(const struct key_machine *m);
-
-/* key_tend_path_debt - in KEY_IDLE: settle it, wait, or begin its fence. */
-void key_tend_path_debt(struct key_machine *m, uint64_t now_ms);
 
 static inline bool
 key_is_listed(const struct key_listing *l, uint64_t key)
 {
     return key_among(l->keys, l->n, key);
-}
-
-static inline bool
-key_stands(const struct key_listing *l, uint64_t key)
-{
-    return key_standing(l->keys, l->n, key) != 0;
 }
 
 #endif

@@ -141,9 +141,6 @@ reading(struct key_machine *m, const struct key_step *s)
     }
     m->listing = s->r->listing;
     m->ledger = s->r->ledger;
-    m->record = s->r->record;
-    if (l->key != m->key || !is_current(m))
-        key_give_up_path_fence(m);
     if (ledger_is_over(&m->ledger, m->debt.key))
         key_settle(m, KEY_OWES_OLD_KEY);
     if (l->reserved && !l->usable)
@@ -176,7 +173,7 @@ reviewing(struct key_machine *m, const struct key_step *s)
     uint64_t key = m->listing.key;
     bool over = !s->done && logins_suffice(m, s);
 
-    if (!over && !s->error && m->listing.total == paths_up(m) &&
+    if (!over && !s->error && m->listing.total == key_table_clear(&m->table) &&
         (key_is_whole(m, key) || key_paths_are_logged_in(m, s, key))) {
         const struct key_path *p = key_visit(m, KEY_LINK_UP, KEY_ANY);
 
@@ -219,8 +216,9 @@ static void
 draining(struct key_machine *m, const struct key_step *s)
 {
     const struct key_listing *l = &m->listing;
-    bool may_be_in_use = key_stands(l, l->key) || l->key == m->key ||
-                         (!m->key && m->run.readings == 1);
+    bool may_be_in_use = key_is_listed(l, l->key) ||
+                         key_is_listed(l, key_twin(l->key)) ||
+                         l->key == m->key || (!m->key && m->run.readings == 1);
 
     if (!s->done) {
         if (m->registration == LUN_REGISTERED)
@@ -258,24 +256,20 @@ assume_table(struct key_machine *m)
     }
 }
 
-static size_t
-paths_with_key(const struct key_machine *m)
+/* If the paths with the key account for all registrations, the others need no question
+ * when they return. */
+static void
+find_keyless_paths(struct key_machine *m)
 {
-    size_t n = 0;
+    struct key_path *end = m->table.paths + m->table.n;
+    size_t with_key = 0;
 
-    for (size_t i = 0; i < m->table.n; i++)
-        n += m->table.paths[i].holds == KEY_HOLDS_KEY;
-    return n;
-}
-
-/* Then a dead cable needs no fence of its own. */
-static bool
-dead_paths_have_no_key(const struct key_machine *m)
-{
-    size_t registered = paths_with_key(m);
-
-    return m->listing.reserved && m->listing.total == registered &&
-           m->listing.with_key == registered && paths_up(m) < m->table.n;
+    for (struct key_path *p = m->table.paths; p < end; p++)
+        with_key += p->holds == KEY_HOLDS_KEY;
+    for (struct key_path *p = m->table.paths; p < end; p++)
+        if (p->holds == KEY_HOLDS_UNKNOWN && p->link != KEY_LINK_UP &&
+            m->listing.total == with_key)
+            p->holds = KEY_HOLDS_NONE;
 }
 
 static void
@@ -289,8 +283,7 @@ adopt(struct key_machine *m)
     m->registration = LUN_REGISTERED;
     m->search = (struct key_search){.fail_again_ms = m->search.fail_again_ms};
     m->most_disks = m->table.n;
-    if (dead_paths_have_no_key(m))
-        m->debt.carriers = key_table_carriers(&m->table);
+    find_keyless_paths(m);
 }
 
 struct ledger_paths
@@ -345,8 +338,7 @@ verifying(struct key_machine *m, const struct key_step *s)
     bool refused = s->done == KEY_DO_CHANGE && s->error == -EIO;
     const struct key_path *p;
 
-    if (refused && s->r->path_fence &&
-        s->r->now_ms >= m->search.fail_again_ms) {
+    if (refused && s->r->now_ms >= m->search.fail_again_ms) {
         key_command(m, KEY_DO_FAIL_PATH, s->path->name, 0, 0);
         return;
     }

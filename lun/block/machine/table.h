@@ -16,7 +16,6 @@ enum key_link {
 enum key_holding {
     KEY_HOLDS_UNKNOWN,
     KEY_HOLDS_KEY,
-    KEY_HOLDS_TWIN,
     KEY_HOLDS_NONE,
     /* The port refused to register.  That alone is no fault: one that is
      * starting or standing by gets no writes. */
@@ -28,10 +27,10 @@ struct key_path {
     char name[SYSFS_NAME_MAX]; /* "": the device itself, as with NVMe */
     enum key_link link;
     bool in_use;   /* dm-multipath sends writes there */
-    bool given_up; /* dm-multipath has failed it */
     /* Its disk is running, so the initiator has ended each command that Linux has
-     * returned.  That holds even if it is given up. */
+     * returned.  That holds even if dm-multipath has failed it. */
     bool logged_in;
+    bool keeps_login; /* ports_keep_login: running again may not show that */
     uint64_t ports; /* ports_of_disk; only during a registration */
 
     /* from the array's answers */
@@ -55,12 +54,6 @@ struct key_listing {
     bool reserved, usable;       /* as in lun_keys */
 };
 
-/* The only paths that can have a write under key. */
-struct key_carriers {
-    uint64_t key; /* 0: nothing is known */
-    struct block_slaves paths;
-};
-
 /* key_table_follow - take the paths and their states from now.  A path keeps
  * what is known of its key for as long as Linux has its disk. */
 void key_table_follow(struct key_table *t, const struct key_table *now);
@@ -71,9 +64,8 @@ struct key_path *key_table_find(struct key_table *t, const char *name);
 /* key_table_count - the paths whose link is at least that good. */
 size_t key_table_count(const struct key_table *t, enum key_link link);
 
-/* key_table_unfailed - the paths that are logged in or blocked.  None of them holds a
- * write that Linux has returned. */
-size_t key_table_unfailed(const struct key_table *t);
+/* key_table_clear - the paths that are up and logged in. */
+size_t key_table_clear(const struct key_table *t);
 
 /* key_table_ports - of all paths. */
 struct ledger_paths key_table_ports(const struct key_table *t);
@@ -81,14 +73,6 @@ struct ledger_paths key_table_ports(const struct key_table *t);
 /* key_table_has_logins - are there paths, and is each of them logged in? */
 bool key_table_has_logins(const struct key_table *t,
                           const struct ledger_paths *paths);
-
-/* key_table_carriers - the paths that are not down, or have the key. */
-struct key_carriers key_table_carriers(const struct key_table *t);
-
-/* key_table_covers - is c about key, and is the link of each of its paths at
- * least that good? */
-bool key_table_covers(const struct key_table *t, const struct key_carriers *c,
-                      uint64_t key, enum key_link link);
 
 /* key_listing_of - the registrations of that host; key is its last epoch's. */
 struct key_listing key_listing_of(const struct lun_keys *keys, unsigned cluster,

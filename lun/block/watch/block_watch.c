@@ -23,6 +23,7 @@
 #include "lun/block/base/map_job.h"
 #include "lun/block/disks/cache.h"
 #include "lun/block/disks/disks.h"
+#include "lun/block/lost/lost.h"
 #include "lun/block/watch/queueing.h"
 #include "lun/block/watch/reconnect.h"
 #include "lun/disk/dm.h"
@@ -56,6 +57,7 @@ struct block_watch {
     uint64_t map_ms;
     uint64_t show_ms;
     uint64_t reconnect_ms;
+    uint64_t lost_ms;
     struct reconnect *reconnect;
 
     bool have_map; /* map was read, and not too long ago */
@@ -65,7 +67,6 @@ struct block_watch {
     uint64_t asked_ms;
     int map_error; /* of that try; logged when it changes */
     struct queueing queueing;
-    bool unlisted; /* the last look could not read the paths */
 
     struct multipathd daemon;
     enum asked asked;
@@ -420,7 +421,6 @@ publish(struct block *b, struct block_watch *w, const struct subject *s)
 {
     struct path_set seen, before;
     unsigned failures = sysfs_failures();
-    bool was_unlisted = w->unlisted;
     bool news, queued;
 
     block_paths_gather(s->device, &s->whole, w->have_map ? &w->map : NULL,
@@ -431,13 +431,9 @@ publish(struct block *b, struct block_watch *w, const struct subject *s)
         return;
     }
     before = b->paths;
-    w->unlisted = sysfs_failures() != failures;
-    if (w->unlisted)
+    if (sysfs_failures() != failures)
         seen = before;
     news = path_set_carry(&seen, &before, clock_ms());
-    /* During a longer failure, a path may have gone and returned. */
-    if (seen.n < before.n || (w->unlisted && was_unlisted))
-        b->path_removed_ms = clock_real_ms();
     b->paths = seen;
     queued = b->map.queues;
     fill_map_locked(b, w);
@@ -536,7 +532,7 @@ wait_for_news(struct block *b, struct block_watch *w, bool *news)
          .events = multipathd_events(&w->daemon)},
     };
     uint64_t now_ms = clock_ms(), n;
-    uint64_t until_ms = MIN(w->look_ms, w->reconnect_ms);
+    uint64_t until_ms = MIN(w->look_ms, MIN(w->reconnect_ms, w->lost_ms));
 
     if (p[2].fd >= 0 && w->daemon.deadline_ms < until_ms)
         until_ms = w->daemon.deadline_ms;
@@ -565,6 +561,7 @@ watch(void *opaque)
                  "four times a second",
                  b->name, strerror(errno));
     do {
+        w->lost_ms = lost_tend(b, news);
         w->reconnect_ms = reconnect_tend(w->reconnect);
         if (due)
             look(b, w, news);

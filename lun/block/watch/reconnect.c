@@ -40,7 +40,6 @@ struct reconnect {
     uint64_t blind_ms,
         retry_ms;         /* no blind closing, and none at all, before then */
     uint64_t key;         /* whose absence shows a fence; 0: none */
-    unsigned path_fences; /* of key_view, when it was last read */
     size_t n;
     struct watched disks[LUN_PATH_MAX];
 
@@ -352,28 +351,10 @@ take_answer(struct reconnect *r, struct watched *w)
         flushes_lose(lun_flushes(r->b->lun), -EREMOTEIO);
         block_leave(r->b);
     }
-    if (!err && r->key && !key_standing(a.keys.keys, a.keys.n, r->key))
+    if (!err && r->key && !key_among(a.keys.keys, a.keys.n, r->key))
         suspect_all(r, DROPPED_ABORT);
     else if (!err || err == -EOPNOTSUPP)
         dropped_answered(&w->state, a.aborts, a.answered_ms);
-}
-
-/* A failed path can log in again just before its fence, which then drops its new
- * commands. */
-static void
-follow_path_fences(struct reconnect *r)
-{
-    unsigned fences = key_owner_view(r->b->key).path_fences;
-
-    if (fences == r->path_fences)
-        return;
-    r->path_fences = fences;
-    suspect_all(r, DROPPED_UNKNOWN);
-    for (struct watched *w = r->disks; w < r->disks + r->n; w++)
-        if (block_has_given_up(r->b, w->name) ||
-            (clock_ms() < w->state.login_ms + PAUSE_MS &&
-             !key_owner_has_spared(r->b->key, w->name)))
-            dropped_suspect(&w->state, DROPPED_ABORT, clock_ms());
 }
 
 static void
@@ -387,7 +368,6 @@ take_news(struct reconnect *r)
     }
     if (atomic_exchange(&r->b->reconnect->fenced, false))
         suspect_all(r, DROPPED_ABORT);
-    follow_path_fences(r);
     for (size_t i = 0; i < r->n; i++)
         take_answer(r, &r->disks[i]);
 }

@@ -634,6 +634,8 @@ note_refusal(struct route *r, const struct scene *s)
         r->tried_home = false;
         r->fencer_ms = 0;
     }
+    if (s->ev->recovering && r->peer == r->served_by)
+        spare_refused(&r->spare);
     if (r->fencer != r->peer)
         r->fencing_ms = s->now_ms;
     again = s->ev->fencing && s->now_ms < r->fencing_ms + ROUTE_FENCE_MS;

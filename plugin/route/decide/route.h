@@ -129,7 +129,8 @@ struct route_view {
     bool fence_stalls_all; /* and it drops the commands of every host */
     bool fence_blocks_lun; /* no command runs while it waits for a held write */
     bool can_reconnect;    /* lun_status.can_reconnect */
-    bool path_fence;       /* lun_status.path_fence */
+    uint64_t local_abort_ms; /* lun_status.abort_ms */
+    bool local_holds;        /* lun_status.held */
     bool unsaved;          /* the state directory is not writable */
     bool local_dead_path;  /* Linux has given up a path, or blocks it */
     bool local_one_path;   /* one path is silent, and another one works */
@@ -167,6 +168,7 @@ struct route_event {
     /* ROUTE_EV_REFUSED: */
     bool unanswered; /* the peer has not said no, and may be asked again */
     bool fencing;    /* its fence has timed out, and may still complete */
+    bool recovering; /* it is registering again */
     bool stopped;    /* requests were stopped for the move: none can stay */
     bool called_off; /* no fence has begun, and a local path works */
 };

@@ -19,6 +19,12 @@ spare_lost(struct spare *s, bool silent, uint64_t now_ms)
 }
 
 void
+spare_refused(struct spare *s)
+{
+    s->recovering = true;
+}
+
+void
 spare_look(struct spare *s, bool others_ready, uint64_t now_ms)
 {
     if (!others_ready) {
@@ -53,7 +59,7 @@ spare_holds(const struct spare *s, const struct spare_move *move,
     if (!s->lost_ms)
         return false;
     if (!s->silent)
-        return move->recovering &&
+        return (move->recovering || s->recovering) &&
                waited_ms <
                    SPARE_RECOVERY_MS + TIMERS_FENCE_COMMANDS * move->lag_ms;
     if (move->damped && waited_ms < backoff_ms(s))

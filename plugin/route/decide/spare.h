@@ -34,6 +34,7 @@
 struct spare {
     uint64_t lost_ms;   /* when the connection broke; 0: a route serves */
     bool silent;        /* the last one that broke fell silent */
+    bool recovering; /* a peer has refused since, because it is registering */
     bool isolated;      /* since then, no other peer was ready at some time */
     uint64_t ready_ms;  /* since when another peer has been ready; 0: none is */
     unsigned strikes;   /* silent losses with a fence, or with an isolation */
@@ -51,6 +52,9 @@ struct spare_move {
 
 /* spare_lost - the connection to the peer that served has broken. */
 void spare_lost(struct spare *s, bool silent, uint64_t now_ms);
+
+/* spare_refused - a peer has refused a session, because it is registering again. */
+void spare_refused(struct spare *s);
 
 /* spare_look - is any other peer ready?  Call before spare_holds. */
 void spare_look(struct spare *s, bool others_ready, uint64_t now_ms);

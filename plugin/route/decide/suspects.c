@@ -93,21 +93,9 @@ suspects_fence_failed(struct suspects *s, int to)
 }
 
 void
-suspects_self_tried(struct suspects *s)
+suspects_doubt_local(struct suspects *s, bool in_doubt)
 {
-    for (size_t i = 0; i < s->n; i++)
-        s->list[i].tried |= s->list[i].peer == ROUTE_SELF;
-}
-
-bool
-suspects_doubt_self(struct suspects *s)
-{
-    for (struct suspect *who = s->list; who < s->list + s->n; who++)
-        if (who->tried && !who->unfenced && !who->inherited && !who->unlisted) {
-            who->unfenced = true;
-            return true;
-        }
-    return false;
+    s->local_in_doubt = in_doubt;
 }
 
 /* The carrier has waited for its own writes, or has fenced its old key.  A
@@ -121,7 +109,7 @@ suspects_arrived(struct suspects *s, int carrier, unsigned local_orphans)
         if (suspects_is_deferred(&s->list[i]))
             continue;
         if (s->fences || peer == carrier ||
-            (peer == ROUTE_SELF && local_orphans == 0))
+            (peer == ROUTE_SELF && local_orphans == 0 && !s->local_in_doubt))
             drop(s, i);
     }
 }
@@ -210,8 +198,10 @@ forbids(const struct suspects *s, const struct suspect *who, int to,
         return true;
     if (s->fences)
         return who->peer == to && who->unfenced && !suspects_is_deferred(who);
+    if (who->peer == ROUTE_SELF && to == ROUTE_SELF)
+        return local_orphans > 0;
     if (who->peer == ROUTE_SELF)
-        return local_orphans > 0 && (who->inherited || to == ROUTE_SELF);
+        return who->inherited && (local_orphans > 0 || s->local_in_doubt);
     return who->inherited && who->peer != to;
 }
 
@@ -278,15 +268,13 @@ static bool
 record(struct state *state, const struct suspect *who)
 {
     state->local |= who->peer == ROUTE_SELF;
-    if (who->peer == ROUTE_SELF && !who->unfenced)
+    if (who->peer == ROUTE_SELF)
         return true;
     for (size_t i = 0; i < state->npeers; i++)
         if (strcmp(state->peers[i], who->name) == 0)
             return true;
     if (state->npeers == STATE_HOSTS_MAX)
         return false;
-    if (who->unfenced)
-        state->unfenced |= UINT64_C(1) << state->npeers;
     memcpy(state->peers[state->npeers++], who->name, STATE_NAME_MAX);
     return true;
 }

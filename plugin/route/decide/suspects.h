@@ -18,14 +18,17 @@
  *   any                        perhaps          waited for
  *   there is one               no               fenced, from now on for good
  *
+ * With fence = pr, a local write that Linux has failed is waited for until this host
+ * has registered again, which ends it on the array.
+ *
  * Until the last row is reached the gate records the range of every unfinished
  * write, so the rule may change in either direction between two moves.
  * tests/model/first.pml is the model.
  *
  * On NVMe a fence can fail for good, until its victim has a new key.  Such a
  * suspect is unfenced.  If the gate knows the ranges of its writes, routes open
- * without that fence and overlapping writes wait.  Its own word does not clear
- * it, because its kernel has failed the writes that the target still holds. */
+ * without that fence and overlapping writes wait.  This host's own writes are
+ * over when its LUN says so (lun/block/io/hold.h). */
 #ifndef DETOUR_PLUGIN_SUSPECTS_H
 #define DETOUR_PLUGIN_SUSPECTS_H
 
@@ -51,7 +54,6 @@ struct suspect {
     bool inherited; /* it may hold a predecessor's writes, of unknown ranges */
     bool unlisted;  /* the gate lacks the range of one of its writes */
     bool unfenced;  /* see above */
-    bool tried;     /* a peer may have begun to fence it */
 };
 
 /* Others may read the fields; only suspects.c writes them. */
@@ -63,6 +65,8 @@ struct suspects {
     bool reserved; /* this host or a peer has seen the reservation */
     uint64_t keyless_peers; /* bit i: peer i writes, or wrote, without a key */
     bool keyless_inherited; /* the predecessor's writes may have had no key */
+    bool
+        local_in_doubt; /* the array may hold a write that Linux has returned */
 };
 
 /* suspects_init - no suspects.  has_keys: fence = pr. */
@@ -93,11 +97,8 @@ void suspects_ended(struct suspects *s, const char *name, unsigned newer);
  * returns: whether a route through to now needs fewer fences */
 bool suspects_fence_failed(struct suspects *s, int to);
 
-/* suspects_self_tried - a request to fence this host has an unknown result.
- * suspects_doubt_self - on NVMe, at failback: that counts as a failed abort, if
- * only overlapping writes would wait.  Returns whether that is news. */
-void suspects_self_tried(struct suspects *s);
-bool suspects_doubt_self(struct suspects *s);
+/* suspects_doubt_local - set s->local_in_doubt. */
+void suspects_doubt_local(struct suspects *s, bool in_doubt);
 
 /* suspects_is_deferred - is who unfenced, while routes open without its fence?
  * who may be NULL. */
@@ -149,8 +150,7 @@ bool suspects_is_unreachable(const struct suspects *s,
 size_t suspects_to_fence(const struct suspects *s, int to,
                          const struct config_host **hosts);
 
-/* suspects_record - set local, peers, unfenced and keyless of *state, for a
- * successor.  This host is among the peers if it is unfenced.
+/* suspects_record - set local, peers and keyless of *state, for a successor.
  *
  * used:    the n hosts that carry the I/O or are about to
  * errors:  -E2BIG more hosts than the file holds */

@@ -16,6 +16,10 @@ const struct wait_row wait_table[WAIT_REASONS] = {
                     "that route responds"},
     [WAIT_FENCE] = {"fence", WAIT_SAFETY, "the array to abort old writes",
                     "the fence completes or fails"},
+    [WAIT_LOST_PATH] = {"lost-path", WAIT_SAFETY,
+                        "evidence that a lost path has no write left",
+                        "the path logs in, a fence completes, or an NVMe "
+                        "controller's quiesce time has passed"},
     [WAIT_RECONNECT] = {"reconnect", WAIT_OPTIONAL,
                         "this host's own iSCSI login or LUN reset",
                         "its sessions work again"},
@@ -109,8 +113,8 @@ add_up_waits(struct route *r, const struct scene *s)
     if (s->now_ms >= a->until_ms + WAIT_FORGET_MS)
         a->total_ms = 0;
     if (r->fault.kind != FAULT_LATE || route_holds(r->phase) ||
-        !(s->view->fence_costly || s->view->path_fence) ||
-        !has_working_path(r, s) || !is_own_fault(r, s))
+        !s->view->fence_costly || !has_working_path(r, s) ||
+        !is_own_fault(r, s))
         return;
     a->total_ms += s->now_ms - MAX(sent_ms, a->until_ms);
     a->until_ms = s->now_ms;
@@ -269,6 +273,17 @@ abort_runs(const struct route *r, const struct scene *s)
 
     return s->now_ms < r->fencer_ms ||
            (v->local_aborting && s->now_ms < v->key_asked_ms + ROUTE_FENCE_MS);
+}
+
+/* A failover would need the same abort.  Linux's NVMe target fails all commands of a
+ * host meanwhile, so the probes get time to recover afterwards. */
+static bool
+peer_aborts_for_us(const struct scene *s)
+{
+    uint64_t abort_ms = s->view->local_abort_ms;
+    unsigned probe_ms = s->opt->probe_interval_ms + s->opt->probe_timeout_ms;
+
+    return abort_ms && s->now_ms < abort_ms + 2 * (uint64_t)probe_ms;
 }
 
 /* A longer queue has longer gaps. */
@@ -477,14 +492,13 @@ route_wait_for(const struct route *r, const struct scene *s, int to)
     const bool applies[WAIT_REASONS] = {
         [WAIT_FENCE] = to == ROUTE_SELF ? awaits_fencer(r, s)
                                         : new_peer && abort_runs(r, s),
+        [WAIT_LOST_PATH] = new_peer && local && peer_aborts_for_us(s),
         [WAIT_RECONNECT] = avoidable && local && v->local_reconnects &&
                            (r->phase == ROUTE_LOCAL || !v->local_usable),
         [WAIT_PEER_RETRY] = late && works && retry == WAIT_PEER_RETRY,
         [WAIT_MULTIPATH] = late && works && leaves_to_linux,
         [WAIT_DROPPED] = late && to != ROUTE_SELF && may_be_dropped(r, s),
-        [WAIT_PATH_RETRY] = (avoidable && works && r->called_off) || shared ||
-                            (late && works && local && v->path_fence &&
-                             !route_has_waited_enough(r, s)),
+        [WAIT_PATH_RETRY] = (avoidable && works && r->called_off) || shared,
         [WAIT_BUSY] = late && route_is_busy(r, s),
         [WAIT_KEY_QUEUE] = avoidable && keys_change(s),
         [WAIT_RECOVERY] = avoidable && may_recover(r, s, to),
@@ -528,6 +542,8 @@ route_wait(const struct route *r, const struct scene *s)
 
     if (r->phase == ROUTE_OPENING || r->phase == ROUTE_RETURNING)
         return wait_of_move(r, s);
+    if (v->local_holds && r->served_by == ROUTE_SELF)
+        return WAIT_LOST_PATH;
     if (v->local_usable && v->hung && route_wait_for_peer(r, s))
         return route_wait_for_peer(r, s);
     if (r->phase != ROUTE_QUEUEING && r->fault.kind == FAULT_NONE)

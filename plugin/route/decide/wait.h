@@ -21,6 +21,7 @@ enum wait_reason {
     WAIT_NONE,
     WAIT_START,
     WAIT_FENCE,
+    WAIT_LOST_PATH,
     WAIT_RECONNECT,
     WAIT_PEER_RETRY,
     WAIT_MULTIPATH,

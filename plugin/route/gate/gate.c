@@ -317,6 +317,10 @@ keep_orphan_locked(struct gate *g, struct gate_request *rq)
 {
     struct orphan *o = g->facts.fenced ? orphan_create_untallied() : rq->orphan;
 
+    if (o && g->facts.doubts_local) {
+        lun_tally_put(o->tally);
+        o->tally = NULL;
+    }
     g->unfinished.listed += o && !o->tally;
     if (!o)
         return;

@@ -53,6 +53,7 @@ struct gate_facts {
     bool failing; /* local paths fail all probes, and no peer is better */
     bool
         fenced; /* suspects_always_fenced: ranges are kept in case a fence fails */
+    bool doubts_local; /* a local write is not over when Linux returns it */
 };
 
 /* What the gate is open to. */

@@ -10,8 +10,6 @@
 #define ALLOWANCES(X) \
     X(EARLY_START, "guarantees.md#early-restart") \
     X(ONE_PATH, "guarantees.md#retry-on-another-path") \
-    X(PATH_FENCE_MISSED, "guarantees.md#retry-on-another-path") \
-    X(NO_LOGIN, "guarantees.md#path-that-returns-without-a-login") \
     X(DRAIN_RETURNED, "guarantees.md#stale-writes-with-drain") \
     X(NVME_OWN, "guarantees.md#lost-nvme-controller") \
     X(UNRESERVED, "guarantees.md#missing-reservation") \

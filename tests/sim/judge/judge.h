@@ -80,9 +80,6 @@ extern uint64_t judge_keeps_going;
 /* judge_returned - the kernel returns a request with 0 or an errno. */
 void judge_returned(struct host *h, const struct command *c, int error);
 
-/* judge_exit - the service's process has exited. */
-void judge_exit(const struct service *s);
-
 /* ---- restarts.c ---- */
 
 /* judge_restart - this VM is about to start again. */

@@ -126,7 +126,10 @@ judge_status_passes(struct host *h, const char *command)
 {
     bool may_warn = judge_has_waited(h, WARN_AFTER - MARGIN);
 
+    said_fail &= ~h->bit;
     if (detourctl(h, "%s", command) == 0)
+        return true;
+    if (site.reserve && !(said_fail & h->bit)) /* it warns of that */
         return true;
     result->alarms += !story_count(~BIT(CALM), ANY_HOST, 0);
     return site.load == LOAD_ZEROES && may_warn;

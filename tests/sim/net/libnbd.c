@@ -158,8 +158,6 @@ take_answer(struct nbd_handle *h, const uint8_t *in, size_t size)
         snprintf(h->error, sizeof h->error, "refused: %.*s", (int)len,
                  in + NBD_REP_HEADER);
         set_error(0, h->error);
-        if (current->service && strstr(h->error, "[unfenced]"))
-            current->service->heard_unfenced = now;
     }
     tcp_skip(h->fd, NBD_REP_HEADER + len);
     if (type == NBD_REP_INFO)

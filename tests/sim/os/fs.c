@@ -67,7 +67,7 @@ REPLACE(int, open, const char *path, int flags, ...)
     int fd;
 
     if (starts_with(path, "/sys/"))
-        return sysfs_open(path);
+        return sys_open(path);
     if (starts_with(path, "/dev/"))
         return blockdev_open(path);
     n = name_of(current->host, path);

@@ -64,7 +64,7 @@ bool blockdev_find(const char *text, struct node *found);
 
 /* As the system calls. */
 int blockdev_open(const char *path);
-int sysfs_open(const char *path);
+int sys_open(const char *path);
 void sysfs_list(const char *path, struct listing *l);
 int dm_ioctl(struct file *control, unsigned long request, void *arg);
 int passthrough_ioctl(struct node d, unsigned long request, void *arg);

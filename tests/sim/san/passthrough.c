@@ -220,6 +220,14 @@ nvme_command(struct node d, const struct nvme_passthru_cmd *n)
     return nvme_status(send(d, &c, 0));
 }
 
+/* Identify, with a Command Quiesce Time of 0, and the keep alive timeout. */
+static int
+nvme_admin_command(struct nvme_passthru_cmd *n)
+{
+    n->result = n->opcode == 0x0A ? path_kato_s() * 1000 : 0;
+    return 0;
+}
+
 /* ---- scsi/sg.h ---- */
 
 constexpr uint8_t MODE_SENSE = 0x1A;
@@ -332,6 +340,8 @@ passthrough_ioctl(struct node d, unsigned long request, void *arg)
         return pr_ioctl(d, request, arg);
     if (nvme && request == NVME_IOCTL_IO_CMD)
         return nvme_command(d, arg);
+    if (nvme && request == NVME_IOCTL_ADMIN_CMD)
+        return nvme_admin_command(arg);
     if (nvme)
         return request == NVME_IOCTL_ID ? (int)d.lun + 1 : fail_with(ENOTTY);
     return scsi_ioctl(d, request, arg);

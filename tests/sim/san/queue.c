@@ -170,6 +170,12 @@ counters_add(const struct task *t)
     q->refused = t->command.id && is_attention(t->outcome);
 }
 
+void
+counters_add_error(const struct path *p, unsigned lun)
+{
+    queue_of(p, lun)->errors++;
+}
+
 bool
 counters_hold_back(const struct path *p, unsigned lun)
 {

@@ -30,4 +30,8 @@ const char *counters_read(const struct path *p, unsigned lun, const char *name);
  * commands of which none has completed since?  p is woken when one does. */
 bool counters_hold_back(const struct path *p, unsigned lun);
 
+/* counters_add_error - the driver has ended a command of a lost connection, which
+ * scsi_complete() counts. */
+void counters_add_error(const struct path *p, unsigned lun);
+
 #endif

@@ -103,6 +103,8 @@ send_once(struct path *p, struct command *c, bool has_timed_out)
         *c = t->command;
         p->heard = now;
     }
+    if (outcome == DISRUPTED)
+        counters_add_error(p, c->lun);
     task_put(t);
     queue_leave(p, c, outcome);
     if (--a->busy == a->failed && a->failed)

@@ -19,6 +19,9 @@ uevent_send(const struct path *p, unsigned lun, enum uevent_kind kind)
     struct uevents *u;
 
     snprintf(e.name, sizeof e.name, "%s", map_name(lun));
+    e.connected = kind == UEVENT_NVME;
+    if (e.connected)
+        snprintf(e.name, sizeof e.name, "nvme%u", p->index);
     if (kind == UEVENT_VOLUME)
         snprintf(e.name, sizeof e.name, "%u:0:0:%u", p->index, lun + 1);
     snprintf(e.path, sizeof e.path, "8:%u", minor(path_dev(p, lun)));

@@ -31,12 +31,12 @@ for paths in paths=1 alua=standby; do
         holds 'resets == 1 && failovers == 1 && others < 6' seeds=3 "${HASTY[@]}" aborts=silent hosts=8 "$paths" \
         connections=1 think_ms=50 io_us=8000 pr_ms=300 preempt=refused story=cut:1+10
 done
-check "a path fence that drops the commands of a new login starts no chain" \
-    holds '!linux_resets' seeds=8 hosts=2 load=pages think_ms=300 bulk=no path_fence=yes \
+check "an old-key fence that drops the commands of a new login starts no chain" \
+    holds '!linux_resets' seeds=8 hosts=2 load=pages think_ms=300 bulk=no \
     selector=round-robin noop_s=2 fast_io_fail_s=2 polling_s=1 io_us=8000 pr_ms=300 pr_order=exclusive \
     aborts=silent abort_ms=1500 preempt=fails story='cut:2/1@2.1+32 reboot:2@3.3+2.7 pause-proxy:1@6.8+11'
 check "a busy path that has just returned keeps its connection when the other is fenced" \
-    holds 'own_fences >= 1 && reconnects == 0' seeds=4 "${site[@]}" hosts=2 think_ms=300 path_fence=yes \
+    holds 'own_fences >= 1 && reconnects == 0' seeds=4 "${site[@]}" hosts=2 think_ms=300 \
     fast_io_fail_s=2 polling_s=1 story='drop/0@1+7 heavy@10+10 drop/1@10+10'
 check "an untested array's dropped commands end later, but start no chain" \
     holds 'resets == 1 && others > 10 && others < 18' seeds=2 aborts=silent proven=no hosts=5 think_ms=100 \

@@ -123,7 +123,7 @@ check "a host that dies twice is fenced although it is booting again" \
     polling_s=1 cache=yes pr_order=exclusive \
     story='vanish:1@0.98+1.739 vanish:1@3.306^3+2.076 flaky@1.882+0.288 unplug:1@0.98+8.211'
 check "gone is not clear because the only fencer stops during the question" \
-    holds '!stale' seeds=6 hosts=2 plugins=2 think_ms=300 bulk=no path_fence=yes failback_s=2 \
+    holds '!stale' seeds=6 hosts=2 plugins=2 think_ms=300 bulk=no failback_s=2 \
     "${HASTY[@]}" io_uring=no pr_ms=20 abort_ms=15000 \
     story='cut:2/0@2.661+32 cut:2/1@2.661+7.185 stop-proxy:1@11.655+3.67 death:2@3.868+7.83'
 check "the only survivor fences a dead host, although it cannot fence its own old key" \

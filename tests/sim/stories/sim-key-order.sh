@@ -33,7 +33,7 @@ keeps_data "the fencing host reboots before gone runs" hosts=2 abort_ms=40000 \
     'story=cut:2+40 reboot:1@1.5+2 death:2@2+40'
 keeps_data "a client dies while it fences its silent peer" abort_ms=120000 \
     'story=redirect:3+2 drain:2+6 cut:1@1.3+30 reboot:1@1.5+30 death:3@5.5+25'
-keeps_data "the array loses its keys during a path fence" hosts=2 abort_ms=0 path_fence=yes pr_ms=300 \
+keeps_data "the array loses its keys during the fence of a lost path" hosts=2 abort_ms=0 pr_ms=300 \
     'story=unplug:1+7 cut/1@2+35 forget@4.2 unplug:1@11.8+5 forget@12.5'
 keeps_data "a dead path has missed a new key" 'story=unplug:1/0+18 cut:1/1@17+30 kill-proxy:2@18.5'
 keeps_data "a VM migrates during a slow abort" 'story=cut:1+20 migrate:1@0.05'
@@ -51,15 +51,15 @@ check "nor do paths that log in one after the other" \
     holds 'resets == 0' "${site[@]}" hosts=8 polling_s=1 aptpl=forgets story=restart+20
 check "after a shared outage, a host resumes without its local disk" \
     holds 'excess < 5' "${site[@]}" 'story=bad-disk:1+90 drop@2+8'
-check "also on NVMe" \
-    holds 'excess < 5 && new_keys == 0' "${site[@]}" transport=nvme 'story=bad-disk:1+90 drop@2+8'
+check "on NVMe it waits for the quiesce time, and keeps the key that it could not replace" \
+    holds '!stale && wait < 27' "${site[@]}" transport=nvme 'story=bad-disk:1+90 drop@2+8'
 check "and 16 hosts do not queue for new keys" \
     holds 'excess < 5' "${site[@]}" seeds=1 hosts=16 pr_ms=300 pr_order=serial story=restart+20
 check "a path that multipath has given up delays no new key" \
     holds 'excess < 5 && new_keys >= 3' "${site[@]}" seeds=1 \
     'story=drop/0+15 lose/0@10+60 drop/1@30+8 forget@32'
-check "a plugin without VMs replaces a key that it loses during a path fence" \
+check "a plugin without VMs replaces a key that it loses during an old-key fence" \
     holds 'new_keys >= 3' "${site[@]}" seeds=8 "${HASTY[@]}" hosts=2 think_ms=300 bulk=no \
-    path_fence=yes abort_ms=15000 'story=cut:1/1+30 migrate:1@10 forget@12'
+    abort_ms=15000 'story=cut:1/1+30 migrate:1@10 forget@12'
 
 tap_end

@@ -8,8 +8,10 @@
 
 for n in ${SIM_HOSTS:-3 16}; do
     site=("hosts=$n" "seeds=$((n > 3 ? 1 : 4))" "${COSTLY[@]}")
-    check "$n hosts ride out a switch's reboot" holds "$UNNOTICED" "${site[@]}" story=cut/0+20
-    check "$n hosts ride out a controller's reboot" holds "$UNNOTICED" "${site[@]}" story=drop/0+10
+    # A host with a write on the lost path needs three commands of 0.1 s, in series.
+    own_fences="!stale && failovers + fences + resets == 0 && pr_out <= 7 * $n && excess < 0.5 + 0.3 * $n"
+    check "$n hosts ride out a switch's reboot" holds "$own_fences" "${site[@]}" story=cut/0+20
+    check "$n hosts ride out a controller's reboot" holds "$own_fences" "${site[@]}" story=drop/0+10
     check "$n hosts ride out dropped connections" holds "$UNNOTICED" "${site[@]}" story=drop+0.1
     check "$n hosts resume on their own paths after an outage" \
         holds "failovers + fences + resets == 0 && pr_out <= 5 * $n &&
@@ -21,9 +23,9 @@ done
 
 site=(seeds=3 "${COSTLY[@]}")
 check "NVMe hosts ride out a switch's reboot" \
-    holds "$UNNOTICED" "${site[@]}" hosts=6 transport=nvme selector=round-robin story=cut/0+12
+    holds '!stale && failovers == 0 && excess < 2' "${site[@]}" aborts=answered hosts=6 transport=nvme selector=round-robin story=cut/0+12
 check "a blocked path is not fenced" \
-    holds "$UNNOTICED" "${site[@]}" path_fence=yes selector=round-robin story=drop+0.1
+    holds "$UNNOTICED" "${site[@]}" selector=round-robin story=drop+0.1
 check "after a minute, a quiet host sends under three commands a second" \
     holds "$UNNOTICED && commands < 3 * (65 * 10 + 235 * 3)" idle=100 story=calm+300
 check "a port that hangs for all hosts moves no route" \
@@ -38,13 +40,13 @@ check "one slow probe moves no route" \
 check "a calm peer's first probe is no evidence against an older one" \
     holds "$stays && wait < 1.2" seeds=4 hosts=2 paths=1 think_ms=500 story=slow@65.081+0.858
 check "NVMe hosts wait for a controller that was lost at the end of an outage" \
-    holds "$stays && excess < 1" seeds=3 transport=nvme paths=1 noop_s=2 bulk=no story=unplug+1.95
+    holds 'failovers + resets == 0 && excess < 1' seeds=3 transport=nvme paths=1 noop_s=2 bulk=no story=unplug+1.95
 check "a path that has long been dead holds no copy of a slow write" \
     holds "$stays && excess < 2" seeds=3 bulk=no aptpl=forgets story='drop/1+15 restart@8+1'
 check "hosts wait their turn after a loss of keys" \
     holds "$stays && wait < 17" hosts=6 paths=4 pr_ms=500 pr_order=serial story=forget
 check "hosts wait for slow commands that change no key" \
-    holds "$stays && wait < 22" seeds=3 "${HASTY[@]}" think_ms=500 connections=1 path_fence=yes \
+    holds "$stays && wait < 22" seeds=3 "${HASTY[@]}" think_ms=500 connections=1 \
     pr_ms=500 pr_order=serial aptpl=refused story=drop/0+18
 check "but not because they were slow earlier" \
     holds 'wait < 15' think_ms=500 bulk=no noop_s=2 polling_s=1 \

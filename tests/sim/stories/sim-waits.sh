@@ -10,7 +10,7 @@ site=(think_ms=500 bulk=no selector=round-robin)
 unnoticed='failovers + pr_out == 0 && excess < 1'
 for array in aborts=silent preempt=partial proven=no; do
     check "with $array, one silent path causes no failover" \
-        holds "$unnoticed" "${site[@]}" $array story=cut:1/0+20
+        holds 'failovers == 0 && !stale && excess < 1 && others < 0.5' "${site[@]}" $array story=cut:1/0+20
     check "but the loss of all paths does" \
         holds 'failovers >= 1 && h[1] < 5' "${site[@]}" $array story=unplug:1+8
 done
@@ -29,10 +29,12 @@ check "the loss of the last path ends the wait" \
     holds 'failovers == 1 && h[1] < 6' "${site[@]}" proven=no story='cut:1/0+15 cut:1/1@4+11'
 check "a failover whose fence cannot begin is called off" \
     holds 'excess < 5' "${site[@]}" think_ms=50 story='cut:1/1+30 busy:2,3+28'
+# No new key can be saved, so the write that was on the path waits for its login.
+until_login='failovers + pr_out == 0 && !stale && wait < 18.5'
 check "so is one that cannot be recorded" \
-    holds "$unnoticed" "${site[@]}" story='bad-disk:1+25 cut:1/0@1+20'
-check "a hung local disk does not hold up the working path" \
-    holds "$unnoticed" "${site[@]}" story='slow-disk:1+40 cut:1/0@1+20'
+    holds "$until_login" "${site[@]}" story='bad-disk:1+25 cut:1/0@1+20'
+check "a hung local disk holds up nothing once the lost path is back" \
+    holds "$until_login" "${site[@]}" story='slow-disk:1+40 cut:1/0@1+20'
 check "hosts keep their routes while their paths log in again" \
     holds "$unnoticed" "${site[@]}" think_ms=100 pr_in_ms=600 story='drop+0.1 drop@3+0.1 drop@6+0.1'
 check "also if the next drop finds their logins out of step" \

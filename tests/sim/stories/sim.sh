@@ -40,8 +40,8 @@ check "since_ms= leaves out earlier waiting" \
     holds 'wait > 3.9 && wait < 4.5 && control < 4.5' since_ms=6000 story=stall+10
 check "the connections that detour closes are no wait of plain multipath" \
     holds 'reconnects > 0 && control < 0.5' think_ms=20 aborts=silent story='lag+15 death:1@2+12' preempt=partial
-check "Linux's retry is a possible stale write on both sides" \
-    holds 'stale && control_stale && allowed == "ONE_PATH"' "${HASTY[@]}" hosts=6 think_ms=20 story=cut/0+8
+check "without path_fence, Linux's retry is a possible stale write on both sides" \
+    holds 'stale && control_stale && allowed == "ONE_PATH"' "${HASTY[@]}" path_fence=no hosts=6 think_ms=20 story=cut/0+8
 check "also on Fibre Channel, where only a write in flight is at risk" \
     holds 'control_stale' initiator=fc hosts=2 paths=2 alua=optimized story=unplug/0+8
 check "but not if the array has ended the first copy" \

@@ -24,7 +24,8 @@ test_config_short_file_has_the_defaults(void **state)
     assert_non_null(l);
     assert_null(config_lun(c, "vm2"));
     assert_int_equal(l->fence, CONFIG_FENCE_PR);
-    assert_false(l->path_fence);
+    assert_true(l->path_fence);
+    assert_int_equal(l->timers.quiesce_time, TIMERS_QUIESCE_TIME_MS);
     assert_int_equal(l->reserve, CONFIG_RESERVE_AUTO);
     assert_int_equal(l->driver, CONFIG_DRIVER_NBD);
     assert_false(l->readonly);

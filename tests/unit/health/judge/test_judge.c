@@ -245,11 +245,6 @@ test_judge_missing_key_is_told_where_one_is_needed(void **state)
               LOCAL, QUIET,
               "{'registration': {'state': 'fenced', 'keyless_path': 'sdb'}}"));
     expect("plugin-vm1-b", "registration", "warn", "register path sdb");
-    heard("plugin-vm1-b", 100,
-          PLUGIN_OF(LOCAL, QUIET,
-                    "{'verdict': {'state': 'degraded'}, 'registration':"
-                    " {'state': 'registered', 'unfenced_path': true}}"));
-    expect("plugin-vm1-b", "registration", "warn", "could not be fenced");
 }
 
 static void

@@ -41,11 +41,9 @@ test_overlapping_write_waits_across_failback_until_a_fence(void **state)
     eventually(where() == GATE_LOCAL);
     look_again();
     assert_false(may_write(0));
-    assert_true(on_disk("a"));
     assert_non_null(router_must_stay(router));
     LOCKED(t.cannot_fence = false);
     eventually(may_write(0));
-    eventually(!on_disk("a"));
     assert_string_equal(t.asked.name.fence[0], "1:a");
     assert_string_not_equal(t.asked.name.client, "main");
 }
@@ -68,18 +66,12 @@ test_status_names_the_host_and_confirm_dead_releases_it(void **state)
 }
 
 static void
-test_restarted_plugin_opens_no_route_without_the_fence(void **state)
+test_overlapping_write_passes_when_the_lun_has_its_evidence(void **state)
 {
     (void)state;
     lose_paths_and_fail_the_fence();
-    router_stop(router);
-    t.local_usable = true;
-    t.opens = 0;
-    start();
-    eventually(count(&t.opens) > 0);
+    LOCKED(t.lun.writes_over = true);
     look_again();
-    assert_int_equal(where(), GATE_HELD);
-    LOCKED(t.cannot_fence = false);
     eventually(may_write(0));
 }
 
@@ -105,7 +97,7 @@ main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_overlapping_write_waits_across_failback_until_a_fence),
         TEST(test_status_names_the_host_and_confirm_dead_releases_it),
-        TEST(test_restarted_plugin_opens_no_route_without_the_fence),
+        TEST(test_overlapping_write_passes_when_the_lun_has_its_evidence),
         TEST(test_lost_peer_is_fenced_over_the_local_paths_later),
     };
 

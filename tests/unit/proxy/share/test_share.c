@@ -626,7 +626,8 @@ test_share_fence_without_paths_blames_no_conflict(void **state)
     time_passes(2000);
     for (int i = 0; i < 500 && !*error; i++) {
         json_decref(answer);
-        answer = share_fence_ask(*state, &e, heard_ms);
+        answer = share_fence_ask(*state, &(struct config_host){.number = 2}, &e,
+                                 heard_ms);
         json_unpack(answer, "{s:{s:s}}", "fence", "error", &error);
         e.ask = EXPORT_ASK_FENCED;
         time_passes(50);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* Whether a device's paths have changed since a write was sent. */
+/* The failures and lost commands of a device's paths. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,48 +17,6 @@ static const struct path_set one_failed_earlier = {
         {.name = "nvme0c0n1", .state = LUN_PATH_GOOD, .since_ms = 1},
         {.name = "nvme0c1n1", .state = LUN_PATH_FAILED, .since_ms = 4000},
     }};
-
-static void
-test_path_that_failed_before_the_write_is_no_change(void **state)
-{
-    (void)state;
-    assert_true(
-        path_set_is_steady(&one_failed_earlier, &one_failed_earlier, SENT_MS));
-}
-
-static void
-test_failure_that_is_not_recorded_yet_is_a_change(void **state)
-{
-    struct path_set now = one_failed_earlier;
-
-    (void)state;
-    now.paths[0].state = LUN_PATH_FAILED;
-    assert_false(path_set_is_steady(&now, &one_failed_earlier, SENT_MS));
-}
-
-static void
-test_path_that_returned_during_the_write_is_a_change(void **state)
-{
-    struct path_set recorded = one_failed_earlier;
-
-    (void)state;
-    recorded.paths[0].since_ms = SENT_MS;
-    assert_false(path_set_is_steady(&one_failed_earlier, &recorded, SENT_MS));
-}
-
-static void
-test_removed_or_replaced_path_is_a_change(void **state)
-{
-    struct path_set now = one_failed_earlier;
-
-    (void)state;
-    now.paths[0] =
-        (struct lun_path){.name = "nvme0c2n1", .state = LUN_PATH_GOOD};
-    assert_false(path_set_is_steady(&now, &one_failed_earlier, SENT_MS));
-    now = one_failed_earlier;
-    now.n = 1;
-    assert_false(path_set_is_steady(&now, &one_failed_earlier, SENT_MS));
-}
 
 static void
 test_only_a_single_path_with_new_timeouts_is_named(void **state)
@@ -123,10 +81,6 @@ main(void)
         cmocka_unit_test(
             test_a_second_failure_names_a_path_whose_link_stays_up),
         cmocka_unit_test(test_only_a_single_path_with_new_timeouts_is_named),
-        cmocka_unit_test(test_path_that_failed_before_the_write_is_no_change),
-        cmocka_unit_test(test_failure_that_is_not_recorded_yet_is_a_change),
-        cmocka_unit_test(test_path_that_returned_during_the_write_is_a_change),
-        cmocka_unit_test(test_removed_or_replaced_path_is_a_change),
         cmocka_unit_test(test_each_failure_of_a_path_counts_once),
     };
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The key's state machine under any events and answers, and its record. */
+/* The key's state machine under any events and answers. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -7,8 +7,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
-#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -16,7 +14,7 @@
 #include "lun/keys/key.h"
 
 #define PATHS 3
-#define WALKS 300
+#define WALKS 1000
 #define STEPS 300
 
 /* A host and an array that do anything. */
@@ -54,7 +52,7 @@ holds_a_write(const struct walk *w)
 }
 
 /* Without the doubted key, a fence resets the LUN. */
-static void
+static bool
 fence(struct walk *w, const struct key_action *a)
 {
     bool resets =
@@ -66,6 +64,7 @@ fence(struct walk *w, const struct key_action *a)
         w->held[i] &= a->what == KEY_DO_REMOVE || (!victim && !resets);
         w->keys[i] = victim ? 0 : w->keys[i];
     }
+    return resets;
 }
 
 static void
@@ -82,7 +81,7 @@ keep_ledger(struct walk *w, const struct key_action *a)
     }
     w->r.doubt = (struct writer_doubt){0};
     if (a->what == KEY_DO_ASSESS && w->m.debt.causes)
-        writer_doubt_add(&w->r.doubt, g, w->m.debt.key);
+        writer_doubt_add(&w->r.doubt, g, w->m.debt.key, w->m.debt.disks);
 }
 
 static int
@@ -101,17 +100,8 @@ command(struct walk *w, const struct key_action *a)
         return has;
     }
     assert_true(a->nfrom > 0 && a->from[0] != 0);
-    if (a->what == KEY_DO_CHANGE) {
-        *key = has ? a->key : *key;
-        return has ? 0 : -EBADE;
-    }
-    if (*key != a->key || !key_among(w->keys, PATHS, a->from[0]))
-        return -EBADE;
-    for (size_t i = 0; i < PATHS; i++) {
-        w->held[i] &= w->keys[i] != a->from[0];
-        w->keys[i] = w->keys[i] == a->from[0] ? 0 : w->keys[i];
-    }
-    return 0;
+    *key = has ? a->key : *key;
+    return has ? 0 : -EBADE;
 }
 
 static int
@@ -122,36 +112,36 @@ answer(struct walk *w, const struct key_action *a)
     w->exclusive &= a->what != KEY_DO_READ && key_machine_needs_lock(&w->m);
     if (draw(w, 12) == 0)
         return errors[draw(w, 4)];
-    if (a->what >= KEY_DO_CHANGE && a->what <= KEY_DO_ABORT)
+    if (a->what == KEY_DO_CHANGE || a->what == KEY_DO_REGISTER)
         return command(w, a);
     if (a->what == KEY_DO_ASK_PEERS)
         return draw(w, 2) ? -EINPROGRESS : -ENOENT;
     w->exclusive |= a->what == KEY_DO_DRAIN;
-    if (a->what == KEY_DO_FENCE || a->what == KEY_DO_REMOVE)
-        fence(w, a);
+    bool reset =
+        (a->what == KEY_DO_FENCE || a->what == KEY_DO_REMOVE) && fence(w, a);
+
     keep_ledger(w, a);
     w->r.listing = list_keys(w, w->r.doubt.oldest ?: w->epoch_key);
-    w->r.record = w->m.record;
-    return 0;
+    return reset && a->what == KEY_DO_FENCE;
 }
 
 static void
 disturb(struct walk *w)
 {
     static const enum key_event_kind kinds[] = {
-        KEY_EV_REGISTER,   KEY_EV_REGISTER,         KEY_EV_RELEASE,
-        KEY_EV_WRITE_SLOW, KEY_EV_WRITE_CONFLICTED, KEY_EV_WRITE_FAILED,
-        KEY_EV_READING,    KEY_EV_PEER_FENCE,
+        KEY_EV_REGISTER,       KEY_EV_REGISTER,         KEY_EV_RELEASE,
+        KEY_EV_WRITE_REPEATED, KEY_EV_WRITE_CONFLICTED, KEY_EV_WRITE_FAILED,
+        KEY_EV_READING,        KEY_EV_PEER_FENCE,
     };
     const struct key_listing listing = list_keys(w, w->epoch_key);
-    const struct key_event ev = {.kind = kinds[draw(w, 8)],
-                                 .no = w->m.no,
-                                 .now_ms = w->r.now_ms,
-                                 .deadline_ms = w->r.now_ms + 1000,
-                                 .news = draw(w, 4) ? LUN_FENCE_REQUESTED
-                                                    : LUN_FENCE_CONFIRMED,
-                                 .listing = &listing,
-                                 .paths = &w->r.paths};
+    struct key_event ev = {.kind = kinds[draw(w, 8)],
+                           .no = w->m.no,
+                           .now_ms = w->r.now_ms,
+                           .deadline_ms = w->r.now_ms + 1000,
+                           .news = draw(w, 4) ? LUN_FENCE_REQUESTED
+                                              : LUN_FENCE_CONFIRMED,
+                           .listing = &listing,
+                           .paths = &w->r.paths};
     bool writes = w->m.registration == LUN_REGISTERED &&
                   w->m.state == KEY_IDLE && w->m.key > w->forbidden;
     struct key_path *p = &w->r.paths.paths[draw(w, PATHS)];
@@ -159,8 +149,13 @@ disturb(struct walk *w)
     p->link = draw(w, 2) ? KEY_LINK_UP : (enum key_link)draw(w, 2);
     p->logged_in = p->link == KEY_LINK_UP;
     for (size_t i = 0; i < PATHS; i++) {
-        w->held[i] |= ev.kind == KEY_EV_WRITE_FAILED && writes && w->keys[i];
-        w->held[i] &= !w->r.paths.paths[i].logged_in;
+        const struct key_path *each = &w->r.paths.paths[i];
+        bool lost = ev.kind == KEY_EV_WRITE_FAILED ||
+                    (ev.kind == KEY_EV_WRITE_REPEATED && each == p);
+
+        ev.disks |= lost ? path_bit(each->name) : 0;
+        w->held[i] |= lost && writes && w->keys[i];
+        w->held[i] &= !each->logged_in || each->keeps_login;
     }
     if (draw(w, 16) == 0)
         memset(w->keys, 0, sizeof w->keys);
@@ -183,8 +178,6 @@ step(struct walk *w)
         assert_int_equal(w->m.debt.causes & KEY_OWES_OLD_KEY, 0);
         assert_false(holds_a_write(w));
     }
-    if (w->m.action.what == KEY_DO_ABORT)
-        assert_true(w->m.run.has_turn);
     if (w->m.action.what == KEY_DO_FENCE)
         assert_true(w->exclusive && !key_is_ordinary(w->m.action.key));
     w->r.error = answer(w, &w->m.action);
@@ -194,7 +187,7 @@ static void
 test_no_order_of_events_undoes_a_fence_or_reuses_a_key(void **state)
 {
     static struct walk w;
-    unsigned reached = 0;
+    unsigned reached = 0, second_rounds = 0;
 
     (void)state;
     for (unsigned seed = 0; seed < WALKS; seed++) {
@@ -209,6 +202,7 @@ test_no_order_of_events_undoes_a_fence_or_reuses_a_key(void **state)
                                                    .link = KEY_LINK_UP,
                                                    .in_use = true,
                                                    .logged_in = true,
+                                                   .keeps_login = seed % 2,
                                                    .ports = i};
             w.keys[i] = first;
         }
@@ -220,61 +214,11 @@ test_no_order_of_events_undoes_a_fence_or_reuses_a_key(void **state)
                 disturb(&w);
             step(&w);
             reached |= 1U << w.m.state;
+            second_rounds += w.m.run.sender != 0;
         }
     }
     assert_int_equal(reached, (1U << KEY_STOPPING) - 1);
-}
-
-/* ---- the record ---------------------------------------------------------- */
-
-struct stored {
-    uint64_t unused, unused_too, key, progress;
-    size_t n;
-    char working[32][64];
-    uint64_t version;
-};
-
-static int
-file_with(const void *data, size_t len)
-{
-    int fd = memfd_create("record", 0);
-
-    assert_int_equal(write(fd, data, len), len);
-    return fd;
-}
-
-static void
-test_record_keeps_the_layout_of_version_2(void **state)
-{
-    static const struct stored old = {0, 0, 3, UINT64_MAX, 1, {"sda"}, 2};
-    int fd = file_with(&old, sizeof old);
-    struct key_record r = key_record_load(fd);
-    struct stored again;
-
-    (void)state;
-    assert_false(r.unreadable);
-    assert_int_equal(r.carriers.key, 3);
-    assert_string_equal(r.carriers.paths.names[0], "sda");
-    assert_int_equal(ftruncate(fd, 0), 0);
-    assert_false(key_record_load(fd).unreadable);
-    assert_int_equal(key_record_save(fd, &r), 0);
-    assert_int_equal(pread(fd, &again, sizeof again, 0), sizeof again);
-    assert_memory_equal(&again, &old, sizeof old);
-    close(fd);
-}
-
-static void
-test_record_of_another_version_proves_no_fence(void **state)
-{
-    (void)state;
-    for (uint64_t version = 0; version <= 3; version += 3) {
-        const struct stored other = {0, 2, 3, UINT64_MAX, 1, {"sda"}, version};
-        int fd = file_with(&other, sizeof other);
-        struct key_record r = key_record_load(fd);
-
-        assert_true(r.unreadable && !r.carriers.key);
-        close(fd);
-    }
+    assert_true(second_rounds > 0);
 }
 
 int
@@ -283,8 +227,6 @@ main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(
             test_no_order_of_events_undoes_a_fence_or_reuses_a_key),
-        cmocka_unit_test(test_record_keeps_the_layout_of_version_2),
-        cmocka_unit_test(test_record_of_another_version_proves_no_fence),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

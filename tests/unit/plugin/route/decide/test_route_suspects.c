@@ -235,20 +235,20 @@ test_route_state_names_each_host_once(void **state)
     assert_true(saved.local);
 }
 
-/* Host 1 also carries the I/O again. */
 static void
-test_route_state_marks_the_unfenced_hosts(void **state)
+test_route_predecessors_failed_write_stays_local_without_a_reservation(
+    void **state)
 {
     struct world *w = *state;
-    const struct suspect used[] = {host(1), host(2)};
-    struct state saved = {.unfenced = UINT64_MAX};
+    struct suspects *s = &w->suspects;
 
-    inherit(w, 0);
-    inherit(w, 1);
-    suspects_fence_failed(&w->suspects, 0);
-    assert_int_equal(suspects_record(&w->suspects, used, 2, &saved), 0);
-    assert_string_equal(saved.peers[1], used[0].name);
-    assert_int_equal(saved.unfenced, 1 << 1);
+    inherit(w, SELF);
+    suspects_choose(s, LUN_RESERVATION_PENDING, NULL, 0, 0);
+    suspects_doubt_local(s, true);
+    assert_non_null(suspects_obstacle(s, 0, 0));
+    assert_null(suspects_obstacle(s, SELF, 0));
+    suspects_doubt_local(s, false);
+    assert_null(suspects_obstacle(s, 0, 0));
 }
 
 static void
@@ -290,7 +290,8 @@ main(void)
         ROUTE_TEST(test_route_reservations_make_suspects_no_obstacle),
         ROUTE_TEST(test_route_drain_newer_writes_keep_a_suspect),
         ROUTE_TEST(test_route_state_names_each_host_once),
-        ROUTE_TEST(test_route_state_marks_the_unfenced_hosts),
+        ROUTE_TEST(
+            test_route_predecessors_failed_write_stays_local_without_a_reservation),
         ROUTE_TEST(test_route_own_fence_is_retried_if_a_peer_is_barred_too),
     };
 
