@@ -117,6 +117,14 @@ void check_report(const struct check *k, FILE *f);
 void check_proof(struct check *k, const struct config_lun *l,
                  const struct lun_array *a);
 
+/* check_lost_path_cost - a note if path_fence is costly on the LUN's array.
+ * partial_abort is the result of quirk_partial_abort. */
+void check_lost_path_cost(struct check *k, const struct config_lun *l,
+                          const struct lun_array *a, bool partial_abort);
+
+/* check_lost_path_timers - the transport timers that path_fence relies on. */
+void check_lost_path_timers(struct check *k);
+
 /* check_initramfs - does it have lvm's filter? */
 struct lvm;
 void check_initramfs(struct check *k, const struct lvm *lvm);

@@ -344,14 +344,6 @@ check_proof(struct check *k, const struct config_lun *l,
         check_named(k, "proof-file", CHECK_RISK, l->name, copy,
                     "%s/" KEPT_FILE ":%u: not a result of detourctl prove",
                     k->config->statedir, proof.bad_line);
-    if (proof.state == KEPT_FIT && l->path_fence && !proof.path_fence &&
-        !proof.partial_abort && config_lun_is_kernel(l) &&
-        strcmp(a->vendor, "NVMe") != 0 && !quirk_is_lio(a->vendor, ""))
-        check_add(k, CHECK_NOTE, l->name,
-                  "Repeat detourctl prove, or set path_fence = no.",
-                  "Single failed paths are not fenced: its array, %s %s, has "
-                  "not passed the rule path-fence.",
-                  a->vendor, a->product);
     if (proof.no_aptpl)
         check_add(
             k, CHECK_NOTE, l->name,
@@ -466,6 +458,7 @@ judge_device(struct check *k, struct check_lun *lun, const struct found *d)
             l->device, d->paths, LUN_PATH_MAX);
     judge_cache(k, l, d);
     judge_fence(k, l, d);
+    check_lost_path_cost(k, l, &d->array, d->resets);
 }
 
 /* Two names for one LUN would be fenced as if they were two. */

@@ -172,5 +172,6 @@ check_host(struct check *k)
     check_sysctls(k);
     for (size_t i = 0; i < sizeof transports / sizeof transports[0]; i++)
         check_transport(k, &transports[i], parents);
+    check_lost_path_timers(k);
     check_nbdkit(k);
 }

@@ -12,7 +12,6 @@
 #include "common/clock.h"
 #include "ctl/prove/trial.h"
 #include "lun/disk/quirk.h"
-#include "lun/keys/key.h"
 
 #define WRITES TRIAL_WRITES
 #define ROUND  ((uint64_t)WRITES * TRIAL_CHUNK)
@@ -20,21 +19,14 @@
 #define NEWER  0xBB
 /* So long a's writes have to get into the array, unless one is done before. */
 #define HEAD_START_MS 5
-/* rule_path_fence: each path holds the reservation once.  With TAS = 0, a round
- * takes a command's timeout.  rule_detour needs time after it. */
-#define PATH_ROUNDS  2
-#define PATH_RULE_MS ((uint64_t)(PATH_ROUNDS + 2) * TRIAL_COMMAND_MS)
-#define SPARED       8 /* writes on the working path */
 
 /* A write without an answer was dropped after so long.  Linux begins to abort it
  * a little later, and may take this long for that. */
 #define DROPPED_MS  7000
 #define RECOVERY_MS 40000
 
-#define STATUS_TASK_ABORTED  0x40
-#define KEY_ABORTED_COMMAND  0x0B
-#define STATUS_BUSY          0x08
-#define STATUS_TASK_SET_FULL 0x28
+#define STATUS_TASK_ABORTED 0x40
+#define KEY_ABORTED_COMMAND 0x0B
 
 struct storm {
     bool reset; /* by PREEMPT and LUN RESET, else PREEMPT AND ABORT */
@@ -44,9 +36,6 @@ struct storm {
     unsigned open;      /* of a's writes, before a was cut off; all rounds */
     unsigned silent;    /* of these: never answered */
     unsigned late;      /* blocks of b's that were a's again */
-    bool one_host;      /* a and b are its failed and its working path */
-    unsigned hurt;      /* then: writes of b that have not succeeded */
-    struct nexus_command spared[WRITES];
     struct round {
         struct nexus_command writes[WRITES], over[WRITES];
         bool mine[WRITES]; /* b's in the end */
@@ -75,47 +64,6 @@ wait_until(struct trial *t, const struct nexus_command *c, uint64_t until_ms)
 {
     while (count_open(c) > 0 && clock_ms() < until_ms && !trial_over(t))
         trial_poll(t, until_ms);
-}
-
-/* Step 1 of lun/block/io/path_fence.h, with writes in flight. */
-static int
-take_twin(struct trial *t, struct storm *s)
-{
-    int err = pr_out(t, &t->a, PR_REGISTER_IGNORE, 0, t->b.key);
-
-    if (!err)
-        err = scsi_mark(t, &t->b, NEWER); /* collects unit attentions */
-    if (err)
-        return err;
-    t->a.key = t->b.key;
-    t->b.key = key_twin(t->a.key);
-    for (unsigned i = 0; i < WRITES; i++) {
-        scsi_prepare(t, &s->spared[i], SCSI_WRITE,
-                     TRIAL_LUN_AT + i * (uint64_t)TRIAL_CHUNK, s->old_data,
-                     TRIAL_CHUNK);
-        s->spared[i].done = i >= SPARED;
-        if (i < SPARED)
-            nexus_send(t->b.nexus, &s->spared[i]);
-    }
-    return pr_out(t, &t->b, PR_REGISTER, t->a.key, t->b.key);
-}
-
-/* Step 3, and what has become of those writes. */
-static int
-return_twin(struct trial *t, struct storm *s)
-{
-    int err = pr_out(t, &t->b, PR_REGISTER, t->b.key, t->a.key);
-
-    t->b.key = t->a.key;
-    if (err)
-        return err;
-    wait_until(t, s->spared, clock_ms() + TRIAL_COMMAND_MS);
-    for (const struct nexus_command *c = s->spared; c < s->spared + SPARED; c++)
-        s->hurt += !c->done || c->error ||
-                   (c->status && c->status != STATUS_BUSY &&
-                    c->status != STATUS_TASK_SET_FULL);
-    s->holder = &t->a;
-    return s->hurt > 0 ? -ECANCELED : 0;
 }
 
 static int
@@ -229,9 +177,6 @@ run_round(struct trial *t, struct storm *s, unsigned round)
 
     if (err)
         return round == 0 ? 1 : err;
-    err = s->one_host ? take_twin(t, s) : 0;
-    if (err)
-        return err;
     until_ms = clock_ms() + HEAD_START_MS;
     for (unsigned i = 0; i < WRITES; i++) {
         scsi_prepare(t, &writes[i], SCSI_WRITE,
@@ -248,8 +193,6 @@ run_round(struct trial *t, struct storm *s, unsigned round)
     err = cut_off(t, s);
     if (!err)
         err = overwrite(t, s, round);
-    if (!err && s->one_host)
-        err = return_twin(t, s);
     return leave(t, s, writes, round, err);
 }
 
@@ -272,7 +215,7 @@ count_late(struct trial *t, struct storm *s)
 static int
 run_storm(struct trial *t, struct storm *s)
 {
-    unsigned rounds = s->fence ? 1 : s->one_host ? PATH_ROUNDS : TRIAL_ROUNDS;
+    unsigned rounds = s->fence ? 1 : TRIAL_ROUNDS;
     int err = 0;
 
     memset(s->old_data, LATE, sizeof(s->old_data));
@@ -367,6 +310,7 @@ static void
 try_abort(struct trial *t, struct way *holder)
 {
     struct storm s = {.holder = holder};
+    bool refused;
     int err;
 
     if (quirk_nvme_no_abort(&t->array.names)) {
@@ -377,13 +321,16 @@ try_abort(struct trial *t, struct way *holder)
         return;
     }
     if (resets_anyway(t)) { /* over tcm_loop it would also wait for itself */
+        t->no_abort = true;
         trial_say(t, PROVE_NOTE, resets,
                   "not tested: this target is known to complete the command "
                   "before the writes are aborted");
         return;
     }
     err = run_storm(t, &s);
-    if (err == -EOPNOTSUPP || err == -EINVAL) /* NVMe has no LUN RESET */
+    refused = err == -EOPNOTSUPP || err == -EINVAL;
+    t->no_abort |= refused;
+    if (refused) /* NVMe has no LUN RESET */
         trial_say(t, t->nvme ? PROVE_FAIL : PROVE_NOTE,
                   t->nvme ? cannot_fence : resets,
                   "PREEMPT AND ABORT is refused");
@@ -405,37 +352,6 @@ void
 rule_abort_other(struct trial *t)
 {
     try_abort(t, &t->b);
-}
-
-/* An array that fails here is still fit. */
-void
-rule_path_fence(struct trial *t)
-{
-    static const struct advice unfenced = {
-        "fences a single failed path of a multipath device only by a failover",
-        NULL};
-    struct storm s = {.holder = &t->b, .one_host = true};
-    const char *obstacle =
-        t->nvme                ? "on NVMe all paths of a host share one key"
-        : t->aborts_passed < 2 ? "PREEMPT AND ABORT has not passed"
-        : clock_ms() + PATH_RULE_MS > t->end_ms ? "no time is left"
-                                                : NULL;
-    int err;
-
-    if (obstacle) {
-        trial_say(t, PROVE_SKIP, unfenced, "not tested: %s", obstacle);
-        return;
-    }
-    err = run_storm(t, &s);
-    way_close(&t->b); /* it may still have writes of s */
-    if (s.hurt > 0)
-        trial_say(t, PROVE_NOTE, unfenced,
-                  "fencing one path failed %u writes on another", s.hurt);
-    else if (err < 0)
-        trial_say(t, PROVE_NOTE, unfenced, "cannot fence one path: %s",
-                  strerror(-err));
-    else if (err == 0)
-        say_storm(t, &s, "fencing one path");
 }
 
 void

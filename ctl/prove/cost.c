@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The rule about what reservation commands cost, in time and to other hosts. */
+/* The rules about what a fence costs, in time and to other hosts. */
 #include <errno.h>
 
 #include "common/clock.h"
+#include "ctl/base/lost_path.h"
 #include "ctl/prove/trial.h"
 #include "lun/disk/quirk.h"
 
@@ -107,6 +108,7 @@ rule_fence_cost(struct trial *t)
         return;
     }
     serial = waits > SAMPLES / 2 || quirk_is_scst(t->array.names.vendor);
+    t->serial = serial;
     costly =
         serial || us[STEP_PREEMPT] >= SLOW_US || us[STEP_REGISTER] >= SLOW_US;
     trial_say(
@@ -117,4 +119,28 @@ rule_fence_cost(struct trial *t)
         serial    ? "the I/O of all hosts waits while a key changes"
         : visible ? "the I/O of other hosts continues while a key changes"
                   : "that is too short to tell whether other hosts wait");
+}
+
+/* What the earlier rules have found; it sends no command. */
+void
+rule_lost_path(struct trial *t)
+{
+    static const struct advice holds = {
+        "holds such a write until its first copy can no longer overwrite newer "
+        "data; " LOST_PATH_OFF,
+        NULL};
+    const char *cost = lost_path_cost((struct lost_path_facts){
+        .nvme = t->nvme,
+        .resets = t->no_abort || t->partial_abort,
+        .drops = t->dropped > 0,
+        .serial = t->serial,
+    });
+
+    if (cost)
+        trial_say(t, PROVE_NOTE, holds, "%s%s", cost,
+                  t->nvme ? ", unless a peer can fence its host" : "");
+    else
+        trial_say(t, PROVE_PASS, none,
+                  "a host that loses a path with writes in flight pauses no "
+                  "other host");
 }

@@ -25,7 +25,7 @@ struct report {
     const struct ctl *ctl;
     struct lun_array met;
     json_t *array, *rules;
-    bool partial_abort, path_fence, incomplete;
+    bool partial_abort, incomplete;
     unsigned seen;
     char untested[PROVE_TEXT]; /* the first such rule, and why */
     struct prove_advice next;
@@ -62,8 +62,6 @@ found(void *opaque, const struct prove_finding *f)
     r->incomplete = f->incomplete;
     r->seen = f->seen;
     r->partial_abort = f->partial_abort;
-    r->path_fence |=
-        f->outcome == PROVE_PASS && strcmp(f->rule, "path-fence") == 0;
     if (r->ctl->json) {
         json_array_append_new(
             r->rules, json_pack("{s:s, s:s, s:s, s:s?, s:s?}", "rule", f->rule,
@@ -116,9 +114,8 @@ static bool
 keep(const struct ctl *c, const struct report *r)
 {
     const char *dir = c->config ? c->config->statedir : NULL;
-    enum kept_abort aborts = r->partial_abort ? KEPT_ABORT_PARTIAL
-                             : r->path_fence  ? KEPT_ABORT_PATH_FENCE
-                                              : KEPT_ABORT_USUAL;
+    enum kept_abort aborts =
+        r->partial_abort ? KEPT_ABORT_PARTIAL : KEPT_ABORT_USUAL;
     int err = dir ? kept_write(dir, &r->met,
                                r->count[PROVE_FAIL] == 0 && !r->incomplete,
                                aborts | r->seen)

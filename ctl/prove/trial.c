@@ -69,7 +69,7 @@ static const struct {
     {"reset-told", rule_reset_told, TWO_KEYS | RESETS},
     {"abort-told", rule_abort_told, TWO_KEYS},
     {"fence-cost", rule_fence_cost, BEGUN | TWO_KEYS},
-    {"path-fence", rule_path_fence, TWO_KEYS},
+    {"lost-path", rule_lost_path, TWO_KEYS},
     {"detour", rule_detour, TWO_KEYS},
 };
 

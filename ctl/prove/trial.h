@@ -74,6 +74,8 @@ struct trial {
     bool one_key;     /* both hosts have the same registration */
     /* PREEMPT AND ABORT has left writes under way */
     bool partial_abort;
+    bool no_abort;        /* it is refused, or known to be partial */
+    bool serial;          /* all I/O waits while a key changes */
     bool verbatim;        /* nexus_command.verbatim, for pr_out */
     bool keys_everywhere; /* so every path leads to this LUN */
     bool made_up;         /* rule_detour has begun to register its hosts */
@@ -223,12 +225,12 @@ void rule_return(struct trial *t);
 
 void rule_abort_holder(struct trial *t);
 void rule_abort_other(struct trial *t);
-void rule_path_fence(struct trial *t);
 void rule_reset(struct trial *t);
 void rule_reset_keys(struct trial *t);
 void rule_reset_told(struct trial *t);
 void rule_abort_told(struct trial *t);
 void rule_fence_cost(struct trial *t);
+void rule_lost_path(struct trial *t);
 
 /* trial_storm - a has writes in flight, fence cuts it off, and b overwrites them.
  *

@@ -76,6 +76,27 @@ fabrics off
 check "its remedy is a udev rule, because nvme-cli 2.0 to 2.8 has no option" \
     grep -q 'udev rule.*docs/san.md' <("$BUILD/detourctl" --config "$DIR/conf" --sysroot "$ROOT" --json check)
 new
+iscsi 0
+expect "iSCSI gives a path up at once" 'problem: [^ ]*session1/recovery_tmo is 0: .*stale write'
+fibre_channel 0
+expect "so does Fibre Channel" '^problem: .*rport-7:0-2/fast_io_fail_tmo is 0: .*stale write'
+for keys in path_fence=no fence=drain; do
+    fibre_channel 0
+    lun_keys=$keys expect "that does not matter with $keys" ""
+done
+fabrics 0
+expect "nor on NVMe" ""
+without_keep_alive() {
+    fabrics 5
+    put /sys/class/nvme/nvme2/kato 0
+    put /sys/class/nvme/nvme2/transport "$1"
+}
+without_keep_alive tcp
+lun_keys=fence=drain expect "an NVMe controller has no keep alive timeout" '^problem: .*nvme2/kato is 0'
+without_keep_alive tcp
+lun_keys=path_fence=no expect "only path_fence needs one" ""
+without_keep_alive pcie
+expect "a local controller needs none" ""
 
 topic='iSCSI sessions'
 ip link add card1 type veth peer name card2

@@ -72,9 +72,9 @@ left() {
 # ---- lies ------------------------------------------------------------------------
 
 # So that writes of the first host are under way when it is cut off: three times
-# four rounds of 32, and two more.
+# four rounds of 32.
 # The time is less than a proof waits for what comes late.
-SLOW='rule op=write port=1 lba=0-16383 count=448 hold=before for=1300'
+SLOW='rule op=write port=1 lba=0-16383 count=384 hold=before for=1300'
 
 # lie NAME WANT SAY... - begin with one; WANT is what it must be judged.
 declare -A WANT PID
@@ -114,28 +114,28 @@ fail keys-everywhere fail generation fail strangers-trim fail cut-off note reset
 lie strangers "fail same-data fail strangers fail cut-off fail path-returns" \
     "rule op=read port=3 $mark skip=1 count=1 volume=2" "rule op=write $mark check=no"
 # LUN RESETs help where the abort lies, and the last rule is detour with them.
-lie abort-none "note abort-holder note abort-other skip path-fence" \
+lie abort-none "note abort-holder note abort-other note lost-path" \
     "rule op=pr-out sa=5 abort=none" \
     "rule op=write lba=16512-20607 count=32 hold=before for=1300"
-lie abort-holder "note abort-other skip path-fence" "rule op=pr-out sa=5 abort=holder"
-lie abort-late "note abort-holder note abort-other skip path-fence" "rule op=pr-out sa=5 abort=late"
-lie abort-refused "note abort-holder note abort-other skip path-fence" "rule op=pr-out sa=5 sense=5/24/00"
-lie reset-none "note abort-holder note abort-other fail reset skip path-fence" \
+lie abort-holder "note abort-other note lost-path" "rule op=pr-out sa=5 abort=holder"
+lie abort-late "note abort-holder note abort-other note lost-path" "rule op=pr-out sa=5 abort=late"
+lie abort-refused "note abort-holder note abort-other note lost-path" "rule op=pr-out sa=5 sense=5/24/00"
+lie reset-none "note abort-holder note abort-other fail reset note lost-path" \
     "rule op=pr-out sa=5 sense=5/24/00" "rule op=reset abort=none"
-# The array ends the working path's writes too.
-lie path-hurts "note path-fence" "rule op=write port=2 lba=16512 initiator=*:prove status=aborted"
+lie refused-silent "note abort-holder note abort-other note reset-told note abort-told note lost-path" \
+    "rule op=pr-out sa=5 sense=5/24/00" "set tas off"
 lie reset-refused "fail reset fail reset-keys skip reset-told" "rule op=reset response=5"
 lie key-by-hba "fail key-each skip keys-everywhere skip generation skip strangers \
 skip strangers-trim skip cut-off skip holder-cut-off skip cut-off-harmless \
 skip late-preempt skip attention skip path-returns skip abort-holder \
 skip abort-other skip reset skip reset-keys skip reset-told skip abort-told \
-skip path-fence skip detour" "set by-hba on"
+skip lost-path skip detour" "set by-hba on"
 
 # An answer that takes seconds is late, and not missing.
-SLOW=${SLOW/1300/3000} lie late-answers "note abort-holder note abort-other skip path-fence" \
+SLOW=${SLOW/1300/3000} lie late-answers "note abort-holder note abort-other note lost-path" \
     "rule op=pr-out sa=5 abort=none"
 lie slow-keys "" "rule op=pr-out sa=6 hold=before for=100"
-lie serial "note power-loss" "set serial on" "set no-aptpl on" "rule op=pr-out sa=6 hold=before for=100"
+lie serial "note power-loss note lost-path" "set serial on" "set no-aptpl on" "rule op=pr-out sa=6 hold=before for=100"
 lie uncounted "fail generation" "set skips-replace on"
 lie spdk "note power-loss" "set skips-replace on" "set no-aptpl on" "set vendor NVMe" "set product SPDK"
 # Like FreeBSD's second controller, port 3 has the right keys only until a PREEMPT.
@@ -169,13 +169,12 @@ done
 kept() {
     sed '/^#/d' "$DIR/$1.state/arrays" | cut -f 1,4,6- | sed 's/\taborts-answered//; s/\tdrops-nothing//'
 }
-is "kept: of a good array" "$(kept none)" $'DETOUR\tfit\tpath-fence'
-is "kept: of one that cannot fence a single path" "$(kept path-hurts)" $'DETOUR\tfit'
+is "kept: of a good array" "$(kept none)" $'DETOUR\tfit'
 is "kept: of one that takes LUN RESETs" "$(kept abort-none)" $'DETOUR\tfit+reset'
 is "kept: of one that is not fit" "$(kept reset-none)" $'DETOUR\tunfit'
 is "kept: of one that refuses LUN RESET" "$(kept reset-refused | cut -f 2)" unfit
 check "the advice is to allow it" grep -q 'must allow LUN RESET' "$DIR/reset-refused.said"
-is "kept: of one with a standby port" "$(kept standby)" $'DETOUR\tfit\tpath-fence'
+is "kept: of one with a standby port" "$(kept standby)" $'DETOUR\tfit'
 check "kept: that aborts are answered" grep -q 'aborts-answered$' "$DIR/none.state/arrays"
 is "kept: but not if each fence takes a reset" "$(grep -c aborts-answered "$DIR/abort-refused.state/arrays")" 0
 check "kept: that such an array drops nothing" grep -q 'drops-nothing$' "$DIR/abort-refused.state/arrays"
@@ -183,6 +182,11 @@ check "kept: silent aborts, and no APTPL" grep -q $'aborts-silent\tno-aptpl$' "$
 check "slow reservation commands are timed" \
     grep -Eq '^note: fence-cost: .*REGISTER [0-9]{3}.* continues' "$DIR/slow-keys.said"
 check "and it is noticed if all hosts wait" grep -q '^note: fence-cost: .*all hosts waits' "$DIR/serial.said"
+check "a lost path pauses nobody else on a good array" grep -q '^pass: lost-path:' "$DIR/none.said"
+check "it costs a reset where aborts are refused" \
+    grep -q '^note: lost-path: .*LUN RESET.*retries' "$DIR/abort-refused.said"
+check "and a stall where commands are dropped too" \
+    grep -q '^note: lost-path: .*LUN RESET.*stalls' "$DIR/refused-silent.said"
 check "the advice for silent aborts outlasts a reset" grep -q 'sdparm .*--save' "$DIR/many.said"
 check "SPDK's missing setting is named" grep -q ptpl_file "$DIR/spdk.said"
 check "wrong keys after a PREEMPT are named" grep -q 'wrong keys after a PREEMPT' "$DIR/wrong-victim.said"
@@ -212,7 +216,7 @@ if command -v tgtd >/dev/null; then
     tgtd_up 127.2.0.1:3260 127.2.0.2:3260
     prove iscsi://127.2.0.1,127.2.0.2/iqn.2026-11.test:tgt/1 >"$DIR/tgtd.said"
     is "tgtd passes, with what is known of it" "$? $(judged tgtd)" \
-        "0 note power-loss note strangers-trim note abort-holder note abort-other skip path-fence"
+        "0 note power-loss note strangers-trim note abort-holder note abort-other note lost-path"
 else
     pass "tgtd passes # SKIP tgtd is not installed"
 fi

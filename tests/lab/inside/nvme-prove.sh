@@ -53,7 +53,7 @@ is "with one host ID nothing fails, and the result is unknown" "$(proved fail)" 
 { nvme_connect 2 b && within 10000 live 3 &&
     nvme_abort_works && within 10000 all_have_it; } || lab_failed "no second host ID"
 is "with two the target passes" "$(proved 'fail|skip')" \
-    "0 skip path-returns skip reset skip reset-keys skip reset-told skip path-fence"
+    "0 skip path-returns skip reset skip reset-keys skip reset-told"
 sed 's/^/# /' "$LAB_DIR/log/detourctl"
 check "the result is kept" grep -q '^NVMe' "$LAB_DIR/a/state/arrays"
 check "no reservation is left" dd if=/dev/zero of=/dev/nvme0n1 bs=4k count=1 \

@@ -30,7 +30,7 @@ is "data outside the volume are unchanged" \
 within 5000 dmsetup remove vg-scratch
 
 is "LIO passes over a map" "$(proved "$(host_device a)")" \
-    "0 skip path-returns note abort-holder note abort-other skip path-fence"
+    "0 skip path-returns note abort-holder note abort-other note lost-path"
 is "no key is left" "$(keys)" ""
 proved "$(host_device c)" >/dev/null
 is "over one path nothing is shown" "$(tail -n 1 "$LAB_DIR/said" | cut -d: -f1,2)" \

@@ -88,6 +88,8 @@ int
 __wrap_sg_inquire(int fd, uint8_t data[SG_INQUIRY_LEN])
 {
     (void)fd;
+    if (namespace.vendor[0])
+        return -ENOTTY;
     memset(data, 0, SG_INQUIRY_LEN);
     memcpy(data + 8, lio ? "LIO-ORG " : "OTHER   ", 8);
     return SG_INQUIRY_LEN;
@@ -314,6 +316,66 @@ test_proof_tells_what_a_fence_costs(void **state)
     assert_resets("note", "All hosts then retry");
 }
 
+/* The one note about a lost path has this text; nullptr: there is none. */
+static void
+assert_lost_path_costs(const char *text)
+{
+    const json_t *finding;
+    size_t i, notes = 0;
+
+    check_devices(&k);
+    json_array_foreach(k.findings, i, finding) {
+        if (!strstr(field_text(finding, "advice"), "path_fence"))
+            continue;
+        notes++;
+        assert_string_equal(field_text(finding, "level"), "note");
+        assert_true(text && strstr(field_text(finding, "text"), text));
+    }
+    assert_int_equal(notes, text ? 1 : 0);
+    json_array_clear(k.findings);
+}
+
+static void
+test_lost_path_is_costly_where_a_fence_needs_a_reset(void **state)
+{
+    (void)state;
+    lun.path_fence = true;
+    assert_lost_path_costs(nullptr);
+    assert_int_equal(kept_write(statedir, &other, true, KEPT_ABORT_SILENT), 0);
+    assert_lost_path_costs(nullptr);
+    assert_int_equal(kept_write(statedir, &other, true,
+                                KEPT_ABORT_SILENT | KEPT_PLAIN_PREEMPT),
+                     0);
+    assert_lost_path_costs("every host then stalls");
+    assert_int_equal(kept_write(statedir, &other, true, KEPT_DROPS_NOTHING), 0);
+    assert_lost_path_costs("every host then retries");
+    lio = true;
+    assert_lost_path_costs("every host then retries");
+    lun.fence = CONFIG_FENCE_DRAIN;
+    assert_lost_path_costs(nullptr);
+    lun.fence = CONFIG_FENCE_PR;
+    lun.path_fence = false;
+    assert_lost_path_costs(nullptr);
+}
+
+static void
+test_lost_controller_is_costly_without_a_peers_fence(void **state)
+{
+    (void)state;
+    lun.path_fence = true;
+    lun.fence = CONFIG_FENCE_DRAIN;
+    lun.nhosts = 2;
+    namespace = (struct lun_array){"NVMe", "OTHER", "1"};
+    assert_lost_path_costs("quiesce time");
+    lun.fence = CONFIG_FENCE_PR;
+    assert_lost_path_costs(nullptr);
+    lun.nhosts = 1;
+    assert_lost_path_costs("quiesce time");
+    lun.nhosts = 2;
+    namespace = (struct lun_array){"NVMe", "Linux", "6.17"};
+    assert_lost_path_costs("quiesce time");
+}
+
 static void
 test_array_without_aptpl_has_a_cost(void **state)
 {
@@ -526,6 +588,8 @@ main(void)
         T(test_what_a_fence_costs_the_other_hosts),
         T(test_proof_tells_what_a_fence_costs),
         T(test_array_that_was_not_proven),
+        T(test_lost_path_is_costly_where_a_fence_needs_a_reset),
+        T(test_lost_controller_is_costly_without_a_peers_fence),
         T(test_array_without_aptpl_has_a_cost),
         T(test_write_cache_on_nvme_is_reported),
         T(test_array_over_iscsi_that_was_not_proven),
