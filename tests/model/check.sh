@@ -137,15 +137,34 @@ key_order() {
     fails late-register "order: a late REGISTER brings an old key back" -DLATE_REGISTER
 }
 
-# The fence of a single failed path.
-one_path() {
-    local model=one_path rule
+# A write that Linux has repeated after the loss of a SCSI path.
+lost_path() {
+    local model=lost_path rule
 
-    for rule in PATH_FENCE CONDITIONAL TWIN_LEFT; do
-        needs path '' "$rule" 0
+    for rule in LOST_PATH CURRENT_VIEW SUCCESSOR ABORT_ENDED KEY_LISTED; do
+        needs path "-DWITHOUT=$rule" "$rule" 3
     done
-    needs path '' TWIN 0 "a live path without a key"
-    needs path '' PATH_TURN 0 "a live path without a key"
+    for rule in RESET_LAST SHARED_BEGAN SHARED_ENDED; do
+        needs path "-DNO_ABORT -DWITHOUT=$rule" "$rule" 3
+    done
+    for rule in FC_LOGIN FC_KEEPS_KEY FC_SECOND_ROUND FC_ONLY_PATH FC_SUCCESSOR; do
+        needs path "-DFC -DWITHOUT=$rule" "$rule" 3
+    done
+    needs path '-DFC -DPEER -DWITHOUT=FC_EACH_KEY' FC_EACH_KEY 3
+    fails path-quick "path: a write that Linux repeats at once goes unnoticed" -DQUICK
+    fails path-blip "path: so does one that it repeats on the same path" '-DFC -DBLIP'
+    fails path-rival "path: a second fencer hides the write under a temporary key" '-DFC -DPEER -DRIVAL'
+}
+
+# The same after the loss of an NVMe controller.
+lost_controller() {
+    local model=lost_controller rule
+
+    for rule in LOST_PATH EACH_LOSS LAST_LOSS SUCCESSOR ABORTED SAME_KEY; do
+        needs nvme "-DWITHOUT=$rule" "$rule" 3
+    done
+    fails nvme-slow "nvme: a target keeps a write beyond the quiesce time" -DSLOW_TARGET
+    fails nvme-unread "nvme: an unread write passes under the next key" -DUNREAD
 }
 
 # The start of a dead host's VM.
@@ -170,7 +189,11 @@ recovery|iscsi_recovery|-DFAULTS=3|no stale write, no reset causes another
 gone|gone||no write survives a start, one fence for each fault
 gone-lease|gone|-DLEASE|no write in a peer survives a lease
 memory|memory||no write survives a fence
-path|one_path||no copy survives, and no fence of the host is undone
+path|lost_path|-DPEER|no copy survives its write's answer, or a peer's fence
+path-reset|lost_path|-DNO_ABORT|the same without PREEMPT AND ABORT
+path-fc|lost_path|-DFC -DPEER|the same if a path returns with its old login
+path-fc-reset|lost_path|-DFC -DNO_ABORT|the same with both
+nvme|lost_controller||no copy survives its write's answer
 order|key_order|-DFAULTS=2|no old write survives a fence or a new key
 sessions|key_order|-DFAULTS=3 -DSESSIONS|no old write survives the fence of a host whose keys are all temporary
 sessions-upgraded|key_order|-DFAULTS=3 -DSESSIONS -DUPGRADED|the same beside a key from before an upgrade"
@@ -195,7 +218,8 @@ small() {
     memory
     starts
     key_order
-    one_path
+    lost_path
+    lost_controller
     wait
     while IFS='|' read -r name file defines text; do
         holds "$name-full" "$name: $text"
