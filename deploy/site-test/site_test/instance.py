@@ -25,8 +25,8 @@ URI = f"nbd+unix:///?socket={SOCKETS}/lun.fast"
 
 # What the test takes over from one of the host's own LUNs.  A late failback would outlast steps.RECOVERY_S.
 INHERITED = (
-    "fence path_fence reconnect connections standby_peers requests_per_connection probe_interval probe_timeout io_timeout "
-    "link_timeout open_timeout standby_interval redirect_when_slow slow_factor slow_least slow_window"
+    "fence path_fence quiesce_time reconnect connections standby_peers requests_per_connection probe_interval probe_timeout "
+    "io_timeout link_timeout open_timeout standby_interval redirect_when_slow slow_factor slow_least slow_window"
 ).split()
 
 Config = dict[str, dict[str, str]]  # by section, such as "host h1", and key
