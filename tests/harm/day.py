@@ -54,8 +54,8 @@ class Day:
             w.allow(Allowance.BULK, [self.victim], BULK_S).end = w.now() + BULK_S
         cut_off = [h for h in w.hosts if all((h, path) in self.unusable for path in PATHS)]
         self.may_fence |= bool(cut_off) or self.moved
-        # Without the fence of single paths, one host's silent cable is a reason to fail over.
-        self.may_fence |= KERNEL and not w.path_fence and any(
+        # One host's silent cable is a reason to fail over.
+        self.may_fence |= KERNEL and any(
             len({(h, path) in self.unusable for h in w.hosts}) > 1 for path in PATHS)
         if not any(map(self.paths, w.hosts)):
             self.outage = self.outage or w.allow(Allowance.NO_ROUTE, w.hosts, RECOVERY_S, True)

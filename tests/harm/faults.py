@@ -141,10 +141,6 @@ async def one_path_lost(w: World, v: Host, dice: Random) -> None:
     trap = Trap(w, w.on(v))
     if KERNEL:  # dm-multipath repeats the writes when Linux has given the path up
         await w.cut(w.control_host, path)
-        if not w.path_fence:  # Allowance.ONE_PATH
-            await w.cut(v, path)
-            await asyncio.sleep(RECOVERY_S)
-            return
         await trap.hold(v, port=PATHS.index(path[0]) + 1)
         await w.cut(v, path)
         await trap.spring()
@@ -158,8 +154,6 @@ async def one_path_lost(w: World, v: Host, dice: Random) -> None:
 async def repeat_conflicts(w: World, v: Host, dice: Random) -> None:
     """dm-multipath repeats the writes on a path that rejects them.  The victim can neither
     fence the failed path nor register, so a peer must fence it."""
-    if not w.path_fence:  # Allowance.ONE_PATH
-        return await one_path_lost(w, v, dice)
     path = dice.choice(PATHS)
     trap = Trap(w, [dice.choice(w.on(v))])
     trap.kind = "write"
@@ -652,8 +646,7 @@ async def blows(w: World, v: Host, dice: Random) -> None:
     third = dice.choice(w.others(v, sender))
     choices: list[Callable[[], Coroutine[Any, Any, None]]] = [
         lambda: w.cut(sender, PATHS),
-        # Allowance.ONE_PATH
-        lambda: w.cut(sender, (dice.choice(PATHS),) if w.path_fence or not KERNEL else PATHS),
+        lambda: w.cut(sender, (dice.choice(PATHS),)),
         lambda: w.drop_sessions(sender), lock_out, move,
         lambda: restart(third if sender is v else sender, "proxy"),
         lambda: w.cut(sender, tuple(dice.sample(NETWORKS, dice.randint(1, 2))))]

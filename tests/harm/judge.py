@@ -37,8 +37,6 @@ class Allowance(Enum):
     REMAP = "guarantees.md#remapped-lun"
     # It does not try these on kernel hosts; over iscsi:// the flush must fail.
     CACHE = "guarantees.md#lost-write-cache"
-    # Nor this with path_fence = no.
-    ONE_PATH = "guarantees.md#retry-on-another-path"
     # Errors
     SHARED_FLUSH = "guarantees.md#shared-flush-error"
     # Waits

@@ -19,11 +19,11 @@ KERNEL_POLLING='' # multipathd's default, as in the manual and on the control
 # shellcheck disable=SC2034 # likewise
 KERNEL_PRELOAD=$BUILD/tests/tools/fastclock.so
 
-# configure SWITCH-LIMIT PATH-FENCE - the default timers, but a short hold-down.
+# configure SWITCH-LIMIT - the default timers, but a short hold-down.
 configure() {
     local h deep
     LAB_LUN_CONFIG=$'failback_after = 1s\nfailback_max = 2s\nfailback_jitter = 100ms'
-    LAB_LUN_CONFIG+=$'\nswitch_limit = '$1$'\npath_fence = '$2
+    LAB_LUN_CONFIG+=$'\nswitch_limit = '$1
     for h in "${LAB_HOSTS[@]}"; do
         # Host c has the ordinary kind of ublk device.  Only that kind can have several threads.
         deep=${KERNEL_UBLK:+${h#c}}

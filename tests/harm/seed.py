@@ -161,7 +161,7 @@ async def main() -> None:
     for n, line in enumerate(iter(channel.readline, "")):
         job = json.loads(line)
         result = await run(job, World(hosts, control, array, AREA * (1 + n % AREAS),
-                                      Random(job["seed"]), job["path_fence"]))
+                                      Random(job["seed"])))
         print(json.dumps(result), file=channel, flush=True)
         if not result["reusable"]:
             break

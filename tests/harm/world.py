@@ -28,7 +28,7 @@ ZERO_TIMEOUT_S = 300
 NOT_READY_S = 6 * 120
 KEY_CHECK_S = 1
 PATH_CHECK_S = 3  # multipathd collects the result of a check at its next tick
-PROVEN = "DETOUR\ttest array\t1\tfit\t2026-12-30\tpath-fence"  # as in tests/cli/prove.sh
+PROVEN = "DETOUR\ttest array\t1\tfit\t2026-12-30"  # as in tests/cli/prove.sh
 
 
 class Stuck(Exception):
@@ -37,8 +37,8 @@ class Stuck(Exception):
 
 class World:
     def __init__(self, hosts: list[Host], control: Host, array: Array, area: int,
-                 dice: random.Random, path_fence: bool) -> None:
-        self.hosts, self.array, self.path_fence = hosts, array, path_fence
+                 dice: random.Random) -> None:
+        self.hosts, self.array = hosts, array
         self.zero = time.monotonic()
         self.record = Record()
         self.story: list[str] = []
@@ -141,7 +141,7 @@ class World:
     async def start(self) -> None:
         """A new cluster on an array without keys."""
         self.tell(f"TAS = {self.tas:d}, switch_limit = {self.switch_limit}, "
-                  f"transfer limit = {self.transfer}, path_fence = {self.path_fence:d}, "
+                  f"transfer limit = {self.transfer}, "
                   f"path_selector = {os.environ['KERNEL_SELECTOR']}")
         self.array.say(f"set transfer 1 {self.transfer}")
         # A new session may draw the ISID of an earlier seed, and would get its POWER ON.
@@ -150,7 +150,7 @@ class World:
         for vm in self.vms:
             vm.format()
         self.array.news()
-        await shell("configure", str(self.switch_limit), "yes" if self.path_fence else "no")
+        await shell("configure", str(self.switch_limit))
         await asyncio.gather(*(h.spawn("boot", "find", h.run_dir, f"{DIR}/{h.name}/state",
                                        "-mindepth", "1", "-delete").wait() for h in self.hosts))
         for host in self.hosts:
