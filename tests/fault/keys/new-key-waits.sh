@@ -13,22 +13,24 @@ LAB_BACKEND=kernel
 lab_enter "$@"
 # shellcheck source=tests/array/san.sh
 . "$(dirname "$0")/../../array/san.sh"
-LAB_HOSTS=(a b) LAB_LUN_CONFIG='path_fence = yes'
+LAB_HOSTS=(a b)
 PAUSE_S=12 # longer than a drain and a registration together, and within the budget
 
 logged() { grep -c -- "$1" "$LAB_DIR/log/plugin-a-vm"; }
 has_logged() { (($(logged "$1") >= $2)); }
 key_of_a() { field plugin-a-vm .lun_status.registration.key; }
-path_has_failed() { [[ $(in_host a dmsetup status mpatha) == *" F "* ]]; }
 
 # return_path N - for the Nth time, port 1 is fenced, and returns while a write hangs.
 return_path() {
+    array rule "name=old$1" 'initiator=*:a' op=write port=1 count=1 hold=before >/dev/null
+    vm "signal.alarm(180); import os
+while not os.path.exists('$LAB_DIR/held$1'): $(writes 1 1)" >/dev/null &
+    writer=$!
+    eventually array_holds "old$1" 1 || lab_failed "no write hangs on port 1"
+    touch "$LAB_DIR/held$1"
     cut_path a 1
-    within 60000 path_has_failed || lab_failed "Linux does not give the path up"
-    # A write that waited for Linux instead would lengthen the drain.
-    array rule 'initiator=*:a' op=write count=1 hold=before for=700 >/dev/null
-    vm "$(writes 1 1)" >/dev/null
-    eventually has_logged "fenced this host's" "$1" || lab_failed "a does not fence its path"
+    wait "$writer"
+    has_logged "fencing this host's old key" "$1" || lab_failed "a does not fence its path"
     array rule "name=pause$1" 'initiator=*:a' op=write hold=before >/dev/null
     vm "signal.alarm(180); $(writes "$1" 7)" >"$LAB_DIR/said" 2>&1 &
     writer=$!
@@ -47,8 +49,7 @@ resume() {
 
 lab_up
 start_hosts
-printf 'DETOUR\ttest array\t1\tfit\t2026-12-30\tpath-fence\n' >"$LAB_DIR/a/state/arrays"
-eventually has_logged 'paths are fenced' 1 || lab_failed "a does not read the result of prove"
+within 30000 none_pending || lab_failed "the LUN is not reserved"
 failovers=$(logged '-> opening')
 
 return_path 1
@@ -60,7 +61,7 @@ is "both paths have the new key" "$(array keys | grep -c "^$(key_of_a)")" 2
 
 stop_plugin a >/dev/null # it would allow the next write as long as the last one took
 start_plugin a
-eventually has_logged 'paths are fenced' 2 || lab_failed "a does not start again"
+eventually route_is a local || lab_failed "a does not start again"
 failovers=$(logged '-> opening')
 return_path 2
 array lose keys "$(key_of_a)" >/dev/null

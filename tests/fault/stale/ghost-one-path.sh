@@ -4,7 +4,8 @@
 # The array holds a write of host a, and the cable to that port goes silent.
 # dm-multipath repeats the write on the other path.  A peer is ready.
 #
-# Goal: a fences that path, and takes it back later, without a failover or a LUN RESET.
+# Goal: with default settings and an untested array, a fences its old key before it answers
+# that write.  It takes the path back later, without a failover or a LUN RESET.
 # Timeline: the kernel gives the path up after 7 s.
 
 LAB_BACKEND=kernel
@@ -13,7 +14,7 @@ LAB_BACKEND=kernel
 lab_enter "$@"
 # shellcheck source=tests/array/san.sh
 . "$(dirname "$0")/../../array/san.sh"
-LAB_HOSTS=(a b) LAB_LUN_CONFIG='path_fence = yes'
+LAB_HOSTS=(a b)
 
 logged() { grep -c -- "$1" "$LAB_DIR/log/plugin-a-vm"; }
 has_logged() { (($(logged "$1") == $2)); }
@@ -43,8 +44,7 @@ while not os.path.exists('$LAB_DIR/held$1'): $(writes 1 "$1")" "$(writes 2 "$1")
 
 lab_up
 start_hosts
-printf 'DETOUR\ttest array\t1\tfit\t2026-12-30\tpath-fence\n' >"$LAB_DIR/a/state/arrays"
-check "the result of prove needs no restart" eventually has_logged 'paths are fenced' 1
+within 30000 none_pending || lab_failed "the LUN is not reserved"
 failovers=$(logged '-> opening') blamed=$(logged ': another host fenced')
 lose_path 7
 is "the newer data stays" "$(on_lun 7)" 2
@@ -64,9 +64,8 @@ is "there was no failover" "$(logged '-> opening')" "$failovers"
 is "and no LUN RESET" "$(array log | grep -c 'task done')" 0
 
 stop_plugin a >/dev/null
-: >"$LAB_DIR/log/plugin-a-vm"
-DETOUR_LEAVE_OUT=path-fence BUILD=$BUILD/rules start_plugin a
-eventually has_logged 'paths are fenced' 1 || lab_failed "a does not read the result of prove"
+DETOUR_LEAVE_OUT=lost-path BUILD=$BUILD/rules start_plugin a
+eventually is_whole || lab_failed "a does not start again"
 lose_path 8
 is "without the rule, the old data ends on top" "$(on_lun 8)" 1
 lab_end
