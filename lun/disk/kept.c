@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* A line for each array and revision: vendor, product, revision, verdict, and
- * the day, with tabs between them.  Words such as PATH_FENCE may follow; a
+ * the day, with tabs between them.  Words such as ANSWERED may follow; a
  * release ignores those that it does not know.  Other lines stay as they are. */
 #include "lun/disk/kept.h"
 
@@ -23,13 +23,12 @@
 #include "common/scoped.h"
 #include "lun/disk/quirk.h"
 
-#define PATH_FENCE "path-fence"
-#define ANSWERED   "aborts-answered"
-#define SILENT     "aborts-silent"
-#define NO_DROPS   "drops-nothing"
-#define NO_ABORT   "plain-preempt"
-#define NO_APTPL   "no-aptpl"
-#define HEAD       "# Results of detourctl prove. Copy this file to every host.\n"
+#define ANSWERED "aborts-answered"
+#define SILENT   "aborts-silent"
+#define NO_DROPS "drops-nothing"
+#define NO_ABORT "plain-preempt"
+#define NO_APTPL "no-aptpl"
+#define HEAD     "# Results of detourctl prove. Copy this file to every host.\n"
 
 /* By fit and partial_abort.  One word: a line that was cut short has no day,
  * and is no proof. */
@@ -104,7 +103,6 @@ parse_verdict(const char *word, struct kept_proof *p)
                 strncasecmp(word, verdicts[fit][partial], len) == 0) {
                 p->state = fit ? KEPT_FIT : KEPT_UNFIT;
                 p->partial_abort = partial;
-                p->path_fence = fit && strstr(word, " " PATH_FENCE " ");
                 p->aborts_answered = fit && strstr(word, " " ANSWERED " ");
                 p->aborts_silent = strstr(word, " " SILENT " ");
                 p->drops_nothing = p->aborts_answered ||
@@ -198,7 +196,6 @@ learn(enum line_kind kind, const struct kept_proof *p, struct kept_proof *found)
         found->partial_abort =
             p->partial_abort || (is_proven(found) && found->partial_abort);
         found->state = p->state;
-        found->path_fence = p->path_fence && !found->partial_abort;
         found->aborts_answered = p->aborts_answered;
         found->drops_nothing = p->drops_nothing;
         found->plain_preempt = p->plain_preempt;
@@ -281,7 +278,6 @@ scan(const char *path, const struct lun_array *a, FILE *others)
             found.partial_abort |= p.partial_abort;
         else
             learn(kind, &p, &found);
-        found.path_fence &= !found.partial_abort;
         if (others && kind != LINE_SAME_REVISION)
             fprintf(others, "%.*s\n", (int)len, text + at);
     }
@@ -348,9 +344,8 @@ kept_write(const char *statedir, const struct lun_array *a, bool fit,
           (KEPT_ABORT_SILENT | KEPT_ABORT_ANSWERED | KEPT_DROPS_NOTHING)))
         aborts |=
             KEPT_ABORT_SILENT | (old.plain_preempt ? KEPT_PLAIN_PREEMPT : 0);
-    fprintf(f, "%s\t%s\t%s\t%s\t%s%s%s%s%s%s%s\n", a->vendor, a->product,
+    fprintf(f, "%s\t%s\t%s\t%s\t%s%s%s%s%s%s\n", a->vendor, a->product,
             a->revision, verdicts[fit][partial], day,
-            aborts & KEPT_ABORT_PATH_FENCE ? "\t" PATH_FENCE : "",
             aborts & KEPT_ABORT_ANSWERED ? "\t" ANSWERED : "",
             aborts & KEPT_DROPS_NOTHING ? "\t" NO_DROPS : "",
             aborts & KEPT_PLAIN_PREEMPT ? "\t" NO_ABORT : "",

@@ -19,7 +19,6 @@ struct kept_proof {
     enum kept_state state;
     bool partial_abort; /* PREEMPT AND ABORT was seen to leave writes under way:
                            with this revision or, with KEPT_CHANGED, another */
-    bool path_fence;    /* it is fit, and has passed the rule of that name */
     /* It is fit, and was seen to answer the commands that another host aborts. */
     bool drops_nothing;
     /* The same, and it has PREEMPT AND ABORT, so a fence can be cheap. */
@@ -35,13 +34,12 @@ struct kept_proof {
 /* What a proof has seen of aborts and keys: bits. */
 enum kept_abort {
     KEPT_ABORT_USUAL = 0,
-    KEPT_ABORT_PARTIAL = 1,    /* kept_proof.partial_abort */
-    KEPT_ABORT_PATH_FENCE = 2, /* kept_proof.path_fence */
-    KEPT_ABORT_ANSWERED = 4,   /* kept_proof.aborts_answered */
-    KEPT_ABORT_SILENT = 8,     /* kept_proof.aborts_silent */
-    KEPT_NO_APTPL = 16,        /* kept_proof.no_aptpl */
-    KEPT_DROPS_NOTHING = 32,   /* KEPT_ABORT_ANSWERED implies it */
-    KEPT_PLAIN_PREEMPT = 64,   /* kept_proof.plain_preempt */
+    KEPT_ABORT_PARTIAL = 1,  /* kept_proof.partial_abort */
+    KEPT_ABORT_ANSWERED = 2, /* kept_proof.aborts_answered */
+    KEPT_ABORT_SILENT = 4,   /* kept_proof.aborts_silent */
+    KEPT_NO_APTPL = 8,       /* kept_proof.no_aptpl */
+    KEPT_DROPS_NOTHING = 16, /* KEPT_ABORT_ANSWERED implies it */
+    KEPT_PLAIN_PREEMPT = 32, /* kept_proof.plain_preempt */
 };
 
 /* kept_write - what a proof of the array found, in place of an older one with

@@ -37,11 +37,10 @@ constexpr size_t KEYS_MAX = 8;
 enum {
     KERNEL = 1, /* it is of a host with dm-multipath */
     PROVEN = 2,
-    PATH_FENCE = 4,
-    ANSWERED = 8,
-    RECORDS = 16, /* the reservation, the WWID and the configuration */
-    BOOT_MARKS = 32,
-    LEDGER = 64,
+    ANSWERED = 4,
+    RECORDS = 8, /* the reservation, the WWID and the configuration */
+    BOOT_MARKS = 16,
+    LEDGER = 32,
 };
 
 /* The values are copied from the text of the files. */
@@ -96,7 +95,7 @@ static const struct stored {
                      0x151d1e034c4eb67f},
      .proxy_keys = {0xde7004d0011899de, 0x151db23e1a71685b, 0xde7004d0011899df,
                     0x151d1e034c4e065a},
-     .has = PROVEN | PATH_FENCE | RECORDS | BOOT_MARKS},
+     .has = PROVEN | RECORDS | BOOT_MARKS},
     {.name = "a64f45e1/iscsi",
      .generation = 1799401781,
      .epoch = 4066977,
@@ -106,7 +105,7 @@ static const struct stored {
                      0x151d1e034c4ed133},
      .proxy_keys = {0xde7004d0013e0e9f, 0x151db23e1a717e5f, 0xde7004d0013e0ea0,
                     0x151d1e034c4e3e79},
-     .has = PROVEN | PATH_FENCE | ANSWERED | RECORDS | BOOT_MARKS,
+     .has = PROVEN | ANSWERED | RECORDS | BOOT_MARKS,
      .wait_ms = 551},
     {.name = "e63a404c/iscsi",
      .generation = 1799401801,
@@ -117,7 +116,7 @@ static const struct stored {
                      0x151d1e034c4e4c4d},
      .proxy_keys = {0xde7004d0013e84ae, 0x151db23e1a71dee5, 0xde7004d0013e84ac,
                     0x151d1e034c4efacc},
-     .has = PROVEN | PATH_FENCE | ANSWERED | RECORDS | BOOT_MARKS,
+     .has = PROVEN | ANSWERED | RECORDS | BOOT_MARKS,
      .wait_ms = 494},
     {.name = "8cf741fc/iscsi",
      .generation = 1799401819,
@@ -128,7 +127,7 @@ static const struct stored {
                      0x151d1e034c4e59ac},
      .proxy_keys = {0xde7004d0011d5008, 0x151db23e1a71f946, 0xde7004d0011d5009,
                     0x151d1e034c4ea57e},
-     .has = PROVEN | PATH_FENCE | ANSWERED | RECORDS | BOOT_MARKS,
+     .has = PROVEN | ANSWERED | RECORDS | BOOT_MARKS,
      .wait_ms = 680},
     {.name = "55dcb00f/iscsi",
      .generation = 1799401819,
@@ -139,7 +138,7 @@ static const struct stored {
                      0x151d1e034c4e33d8},
      .proxy_keys = {0xde7004d0010c04e0, 0x151db23e1a7154c9, 0xde7004d0010c04df,
                     0x151d1e034c4e8d96},
-     .has = PROVEN | PATH_FENCE | ANSWERED | RECORDS | BOOT_MARKS,
+     .has = PROVEN | ANSWERED | RECORDS | BOOT_MARKS,
      .wait_ms = 472},
     {.name = "e087deae/kernel",
      .generation = 1799401784,
@@ -240,7 +239,6 @@ expect_proof(unsigned has)
     struct kept_proof proof = kept_read(statedir, &array);
 
     assert_int_equal(proof.state, has & PROVEN ? KEPT_FIT : KEPT_NEVER);
-    assert_int_equal(proof.path_fence, (has & PATH_FENCE) != 0);
     assert_int_equal(proof.aborts_answered, (has & ANSWERED) != 0);
     assert_false(proof.partial_abort || proof.aborts_silent);
     assert_int_equal(proof.error, 0);
