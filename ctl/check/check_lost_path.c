@@ -18,15 +18,14 @@ is_zero(const struct check *k, const char *path)
     return strcmp(value, "0") == 0;
 }
 
-/* On SCSI only a slow write counts as repeated, so Linux must take its time. */
 static void
 check_scsi_timer(struct check *k, const char *path, const char *advice)
 {
     if (is_zero(k, path))
         check_add(
-            k, CHECK_PROBLEM, "transport", advice,
-            "%s is 0: Linux repeats a lost path's writes too soon for "
-            "detour to notice, so a stale write can overwrite newer data.",
+            k, CHECK_WARNING, "transport", advice,
+            "%s is 0: Linux repeats a lost path's writes at once, so "
+            "detour must read the paths' state after each write, which is slow.",
             path);
 }
 

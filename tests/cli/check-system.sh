@@ -77,9 +77,9 @@ check "its remedy is a udev rule, because nvme-cli 2.0 to 2.8 has no option" \
     grep -q 'udev rule.*docs/san.md' <("$BUILD/detourctl" --config "$DIR/conf" --sysroot "$ROOT" --json check)
 new
 iscsi 0
-expect "iSCSI gives a path up at once" 'problem: [^ ]*session1/recovery_tmo is 0: .*stale write'
+expect "iSCSI gives a path up at once" 'warning: [^ ]*session1/recovery_tmo is 0: .*after each write'
 fibre_channel 0
-expect "so does Fibre Channel" '^problem: .*rport-7:0-2/fast_io_fail_tmo is 0: .*stale write'
+expect "so does Fibre Channel" '^warning: .*rport-7:0-2/fast_io_fail_tmo is 0: .*after each write'
 for keys in path_fence=no fence=drain; do
     fibre_channel 0
     lun_keys=$keys expect "that does not matter with $keys" ""
