@@ -423,6 +423,27 @@ draw_links(void)
         add(ANY_FAULT)->start = between(5, 30);
 }
 
+/* Ports fall silent one after another, each until Linux has given it up.  Most are
+ * shared, so no failover hides the loss.  The evidence of one must not end the next. */
+static void
+draw_ports(void)
+{
+    uint64_t all = BIT(site.hosts) - 1, at = 0;
+    uint64_t giving_up = (site.noop_s + site.fast_io_fail_s) * SECOND;
+
+    for (unsigned n = 2 + dice(2); n > 0; n--) {
+        struct fault *cut = place(BIT(CUT), one_in(4) ? focus : all, at,
+                                  giving_up + between(2, 10));
+
+        /* On Fibre Channel, all paths can be in doubt after their return. */
+        if (one_in(3) == site_has_fc())
+            cut->paths = BIT(dice(site.paths));
+        at += cut->length + between(1, site.transport == NVME ? 14 : 8);
+    }
+    if (one_in(3))
+        draw_start(add(ANY_FAULT), &story.faults[dice(story.n)]);
+}
+
 /* Fibre Channel has no pings, so Linux gives up a path soon only if the fabric
  * reports its loss. */
 static void
@@ -462,7 +483,8 @@ story_draw(void)
                                           [STORIES_SILENCE] = draw_silence,
                                           [STORIES_VIEWS] = draw_views,
                                           [STORIES_BUSY] = draw_busy,
-                                          [STORIES_LINKS] = draw_links};
+                                          [STORIES_LINKS] = draw_links,
+                                          [STORIES_PORTS] = draw_ports};
     unsigned host = dice(site.hosts);
     /* A cluster that has been calm for a minute asks less often. */
     uint64_t start = dice(1000) * MS + (one_in(40) ? 65 * SECOND : 0);
