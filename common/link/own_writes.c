@@ -20,6 +20,7 @@ struct answer {
     const struct config_host *host;
     bool ready, has_key; /* it can fence; this host has a key */
     bool fences;         /* it is fencing this host */
+    bool unreserved;
     json_int_t aborted;
     double reset_s; /* since its last completed reset began; negative: none */
     bool reset_is_due, resets;
@@ -29,13 +30,15 @@ static bool
 parse(json_t *text, const char *id, struct answer *a)
 {
     const char *its_id = "", *state = "", *reset = "";
+    json_t *abort = json_object_get(text, "abort");
     int ready = 0, has_key = 0;
 
-    *a = (struct answer){.reset_s = -1};
-    if (json_unpack(text, "{s:s, s:b, s?F, s?s, s?{s:s}, s:[{s:b, s?I}]}", "id",
-                    &its_id, "ready", &ready, "reset_s", &a->reset_s, "reset",
-                    &reset, "fence", "state", &state, "hosts", "key", &has_key,
-                    "aborted", &a->aborted) < 0)
+    *a = (struct answer){.reset_s = -1, .unreserved = abort != nullptr};
+    if (json_unpack(text, "{s:s, s?F, s?s, s:[{s:b, s?I}]}", "id", &its_id,
+                    "reset_s", &a->reset_s, "reset", &reset, "hosts", "key",
+                    &has_key, "aborted", &a->aborted) < 0 ||
+        json_unpack(abort ?: text, "{s:b, s?{s:s}}", "ready", &ready, "fence",
+                    "state", &state) < 0)
         return false;
     a->ready = ready;
     a->has_key = has_key;
@@ -58,7 +61,7 @@ add_reset(struct own_writes *w, const struct answer *a, uint64_t asked_ms)
 /* A reinstalled host starts at a random epoch, and a peer that has not read its new key
  * still reports an old one. */
 static bool
-is_of_this_installation(const struct own_writes *w, json_int_t epoch)
+covers_key(const struct own_writes *w, json_int_t epoch)
 {
     return epoch >= w->epoch && epoch < w->epoch + LATER_EPOCHS;
 }
@@ -91,13 +94,17 @@ find_fencer(const struct answer *answers, size_t n, unsigned turn)
 }
 
 static void
-order_abort(const struct config *c, const struct config_host *host,
-            struct export_name name)
+order_abort(const struct config *c, const struct answer *fencer,
+            struct export_name name, struct own_writes *w)
 {
-    struct query order = {
-        .host = host, .names = &name, .nnames = 1, .timeout_ms = TIMEOUT_MS};
+    struct query order = {.host = fencer->host,
+                          .names = &name,
+                          .nnames = 1,
+                          .timeout_ms = TIMEOUT_MS};
 
-    name.ask = EXPORT_ASK_FENCE;
+    w->ordered = fencer->unreserved ? fencer->host->number : 0;
+    w->ordered_ms = fencer->unreserved ? clock_real_ms() : 0;
+    name.ask = fencer->unreserved ? EXPORT_ASK_ABORT : EXPORT_ASK_FENCE;
     query_ask(c, &order, 1);
     json_decref(order.texts);
 }
@@ -143,7 +150,8 @@ own_writes_ask(const struct config *c, const struct config_lun *l,
     size_t n = collect(c, l, &name, w, answers);
 
     for (const struct answer *a = answers; a < answers + n; a++) {
-        if (a->aborted > w->aborted && is_of_this_installation(w, a->aborted))
+        if (a->aborted > w->aborted && covers_key(w, a->aborted) &&
+            (!a->unreserved || a->host->number == w->ordered))
             w->aborted = (uint32_t)a->aborted;
         add_reset(w, a, asked_ms);
     }
@@ -155,6 +163,7 @@ own_writes_ask(const struct config *c, const struct config_lun *l,
 
     w->follows = fencer ? fencer->host->number : 0;
     w->aborting = fencer && (fencer->fences || w->orders);
-    if (w->aborting && !fencer->fences && w->aborted < w->epoch)
-        order_abort(c, fencer->host, name);
+    if (w->aborting && !fencer->fences && w->aborted < w->epoch &&
+        !covers_key(w, fencer->aborted))
+        order_abort(c, fencer, name, w);
 }

@@ -24,6 +24,11 @@ struct own_writes {
         reset_ms; /* clock_real_ms: a completed reset began after it; or 0 */
     /* The host that is about to abort or reset, so the next call asks no other; or 0. */
     unsigned follows;
+
+    /* On a LUN that is not reserved, a host goes on writing without its key.  So only
+     * an abort counts that it has ordered itself, and only for earlier losses. */
+    unsigned ordered;    /* that peer's number; or 0 */
+    uint64_t ordered_ms; /* clock_real_ms, before the order */
 };
 
 /* own_writes_ask - ask once.  An abort that it orders shows in a later call.  A silent

@@ -164,6 +164,7 @@ judge_nvme_write(struct block *b, const struct lost_nvme_write *w,
                  struct rounds *x)
 {
     const struct lost_nvme_view view = {.aborted = x->peers.aborted,
+                                        .ordered_ms = x->peers.ordered_ms,
                                         .quiesce_ms = lost_quiesce_ms(b),
                                         .now_ms = x->now_ms};
     enum lost_next next = lost_next_on_nvme(w, &view);

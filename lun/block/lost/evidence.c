@@ -23,7 +23,8 @@ enum lost_next
 lost_next_on_nvme(const struct lost_nvme_write *w,
                   const struct lost_nvme_view *v)
 {
-    bool aborted = w->epoch != 0 && v->aborted >= w->epoch;
+    bool aborted = w->epoch != 0 && v->aborted >= w->epoch &&
+                   (!v->ordered_ms || w->lost_ms <= v->ordered_ms);
     bool quiesced =
         v->now_ms >= w->lost_ms && v->now_ms - w->lost_ms >= v->quiesce_ms;
 

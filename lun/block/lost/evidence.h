@@ -38,6 +38,8 @@ struct lost_nvme_write {
 
 struct lost_nvme_view {
     uint32_t aborted; /* the last epoch whose abort has completed; or 0 */
+    uint64_t
+        ordered_ms; /* it covers no later loss; 0: it covers the whole key */
     uint64_t quiesce_ms;
     uint64_t now_ms;
 };

@@ -47,6 +47,8 @@ check "a drained peer aborts them too" \
     holds '!stale && wait < 1.5' "${nvme[@]}" hosts=2 'story=drain:2+30 drop:1/0@2+20'
 check "hosts that all lose a controller take turns" \
     holds '!stale && wait < 2' "${nvme[@]}" seeds=10 story=drop/0+20
+check "also on a LUN that is not reserved yet" \
+    holds '!stale && wait < 2' "${nvme[@]}" seeds=6 reserve=manual story=drop/0+20
 check "also if it falls silent, and the target breaks its bound" \
     holds '!stale && excess < 2' "${nvme[@]}" quiesce_s=60 story=cut/0+20
 check "a write that a peer carries is covered" \
