@@ -7,6 +7,8 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 
+#include "common/linux/submitters.h"
+
 #define NAME_MAX_BYTES 16 /* prctl(2), PR_SET_NAME */
 
 #define FIRST_HEAP_BYTES (1 << 20)
@@ -39,6 +41,7 @@ thread_start_in(const char *file, pthread_t *thread, void *(*main)(void *),
         return -EAGAIN;
     snprintf(name, sizeof name, "%.*s", (int)strcspn(base, "."), base);
     sigfillset(&all);
+    submitters_unmask(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
     prctl(PR_GET_NAME, own);
     prctl(PR_SET_NAME, name);

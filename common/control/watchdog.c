@@ -11,6 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/linux/submitters.h"
 #include "common/log.h"
 #include "common/scoped.h"
 #include "common/span.h"
@@ -42,7 +43,7 @@ kill_service(const char *who, const char *why)
 {
     log_error("watchdog: %s%s for %u s: killing the process, to be restarted",
               who, why, most_looks - 1);
-    kill(watched, SIGKILL);
+    submitters_kill(watched);
 }
 
 enum activity {

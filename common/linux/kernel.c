@@ -51,6 +51,12 @@ kernel_is_untested(const char *release)
     return is_before(parse(KERNEL_NEWEST_TESTED), v.major, v.minor);
 }
 
+bool
+kernel_exit_waits_for_rings(const char *release)
+{
+    return !is_before(parse(release), 7, 4);
+}
+
 /* Ubuntu keeps the patch level at 0.  Proxmox VE builds on Ubuntu's 6.17, and its
  * 6.17.13-14 is the first on Ubuntu's -41. */
 bool

@@ -14,6 +14,12 @@
 /* kernel_is_untested - is it of a later series? */
 bool kernel_is_untested(const char *release);
 
+/* kernel_exit_waits_for_rings - does an exiting process wait for the io_uring
+ * requests of its threads?
+ *
+ * source: it has 044e5f30b3e0 */
+bool kernel_exit_waits_for_rings(const char *release);
+
 /* kernel_ublk_add_crashes - does it crash when a ublk device is created?
  *
  * source: it has 529d4d632788 without 011af85ccd87 */
