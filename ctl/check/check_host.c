@@ -138,6 +138,50 @@ check_transport(struct check *k, const struct transport *t, const json_t *names)
     }
 }
 
+/* ---- counters ------------------------------------------------------------ */
+
+/* returns: the files queue/iostats of the paths below a device */
+static json_t *
+counter_switches(const struct check *k, const char *top)
+{
+    json_auto_t *below = disk_below(k->sysroot, top);
+    json_t *files = json_array();
+
+    TEXT_EACH(name, below) {
+        json_auto_t *found = nullptr;
+        unsigned subsystem, namespace;
+
+        if (sscanf(name, "nvme%un%u", &subsystem, &namespace) == 2)
+            found = text_glob(k->sysroot,
+                              "/sys/class/nvme/*/nvme%uc*n%u/queue/iostats",
+                              subsystem, namespace);
+        else if (strncmp(name, "sd", 2) == 0)
+            found = text_glob(k->sysroot, "/sys/class/block/%s/queue/iostats",
+                              name);
+        json_array_extend(files, found);
+    }
+    return files;
+}
+
+static void
+check_counters(struct check *k, const struct config_lun *l)
+{
+    TEXT *top = disk_name(k->sysroot, l->device);
+    json_auto_t *files = top ? counter_switches(k, top) : nullptr;
+
+    TEXT_EACH(file, files) {
+        TEXT *value = text_line("%s%s", k->sysroot, file);
+
+        if (*value == '0')
+            check_named(k, "iostats", CHECK_WARNING, l->name,
+                        "Write 1 to that file. Find the udev rule or tuned "
+                        "profile that changed it.",
+                        "%s is 0: hung writes may cause no failover, and other "
+                        "failovers can take 5 s longer.",
+                        file);
+    }
+}
+
 /* ---- nbdkit -------------------------------------------------------------- */
 
 static void
@@ -173,5 +217,7 @@ check_host(struct check *k)
     for (size_t i = 0; i < sizeof transports / sizeof transports[0]; i++)
         check_transport(k, &transports[i], parents);
     check_lost_path_timers(k);
+    for (size_t i = 0; i < k->nluns; i++)
+        check_counters(k, k->luns[i].config);
     check_nbdkit(k);
 }

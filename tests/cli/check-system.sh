@@ -98,6 +98,17 @@ lun_keys=path_fence=no expect "only path_fence needs one" ""
 without_keep_alive pcie
 expect "a local controller needs none" ""
 
+topic='iostats'
+put /sys/class/block/sdb/queue/iostats 1
+put /sys/class/block/sdz/queue/iostats 0
+expect "another LUN's path needs no counters" ""
+put /sys/class/block/sdb/queue/iostats 0
+expect "a path without counters" '^warning: /sys/class/block/sdb/queue/iostats is 0'
+fabrics 5
+put /sys/class/nvme/nvme1/nvme1c1n11/queue/iostats 0
+put /sys/class/nvme/nvme2/nvme1c2n1/queue/iostats 0
+expect "and one of NVMe" '^warning: /sys/class/nvme/nvme2/nvme1c2n1/queue/iostats is 0[^/]*$'
+
 topic='iSCSI sessions'
 ip link add card1 type veth peer name card2
 ip addr add 198.51.100.1/24 dev card1
