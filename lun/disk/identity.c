@@ -386,6 +386,32 @@ of_map_part(dev_t dev, const char *uuid, char id[LUN_ID_MAX])
     return err;
 }
 
+struct map_search {
+    const char *id;
+    bool found;
+};
+
+static void
+compare_map(const char *name, void *opaque)
+{
+    struct map_search *s = opaque;
+    char uuid[256], id[LUN_ID_MAX];
+
+    s->found |= sysfs_read(name, "dm/uuid", uuid, sizeof uuid) == 0 &&
+                identity_from_dm_uuid(uuid, id) == 0 && strcmp(id, s->id) == 0;
+}
+
+bool
+identity_may_have_map(const char *id)
+{
+    struct map_search s = {.id = id};
+    unsigned failures = sysfs_failures();
+
+    if (id)
+        sysfs_each(".", ".", compare_map, &s);
+    return s.found || sysfs_failures() != failures;
+}
+
 /* A map that is not multipath's passes SCSI commands on to a disk of which it
  * may be a part, so that its uuid is what counts, where that is not made of
  * a name. */

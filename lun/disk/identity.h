@@ -29,6 +29,10 @@ int identity_from_vpd83(const uint8_t *page, size_t len, char id[LUN_ID_MAX]);
  */
 int identity_from_dm_uuid(const char *uuid, char id[LUN_ID_MAX]);
 
+/* identity_may_have_map - may Linux have a multipath device of this LUN, by any name?
+ * false for nullptr.  Reads only sysfs. */
+bool identity_may_have_map(const char *id);
+
 /* identity_from_wwid - from the kernel's sysfs wwid: the same but for t10.
  *
  * errors:  -ENOENT it is empty

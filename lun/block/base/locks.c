@@ -15,6 +15,7 @@
 #include "common/rules.h"
 #include "common/thread.h"
 #include "lun/block/base/base.h"
+#include "lun/disk/identity.h"
 
 #define AGAIN_MS 20 /* between two tries of a lock */
 
@@ -88,7 +89,7 @@ block_locks_open_device(struct block *b, bool readonly)
     if (d && l->used)
         device_open_writer(d, b->path);
     pthread_mutex_lock(&l->lock);
-    l->absent = error == ENOENT;
+    l->absent = error == ENOENT && !identity_may_have_map(b->expected_id);
     if (d && l->used) {
         d->next = l->devices;
         l->devices = device_get(d);

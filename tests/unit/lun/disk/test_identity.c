@@ -386,6 +386,16 @@ test_other_maps(void **state)
 
 #define on_sysfs(f) cmocka_unit_test_setup_teardown(f, setup, fixture_teardown)
 
+static void
+test_a_map_is_found_by_any_name(void **state)
+{
+    (void)state;
+    make_disk("dm-7", 7, "dm/uuid", "mpath-36001405012345678");
+    assert_true(identity_may_have_map("naa.6001405012345678"));
+    assert_false(identity_may_have_map("naa.6001405012345679"));
+    assert_false(identity_may_have_map(nullptr));
+}
+
 int
 main(void)
 {
@@ -406,6 +416,7 @@ main(void)
         on_sysfs(test_partition_is_not_its_disk),
         on_sysfs(test_partition_of_a_map),
         on_sysfs(test_other_maps),
+        on_sysfs(test_a_map_is_found_by_any_name),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
