@@ -56,16 +56,18 @@ nvme(uint32_t epoch, struct lost_nvme_view v)
 static void
 test_nvme_write_needs_the_abort_of_its_key_or_the_quiesce_time(void **)
 {
-    assert_int_equal(nvme(7, (struct lost_nvme_view){6, 25000, 25999}),
+    assert_int_equal(nvme(7, (struct lost_nvme_view){6, 0, 25000, 25999}),
                      LOST_WAIT);
-    assert_int_equal(nvme(7, (struct lost_nvme_view){7, 25000, 1000}),
+    assert_int_equal(nvme(7, (struct lost_nvme_view){7, 0, 25000, 1000}),
                      LOST_OVER);
-    assert_int_equal(nvme(7, (struct lost_nvme_view){6, 25000, 26000}),
+    assert_int_equal(nvme(7, (struct lost_nvme_view){6, 0, 25000, 26000}),
                      LOST_OVER);
-    assert_int_equal(nvme(0, (struct lost_nvme_view){6, 25000, 2000}),
+    assert_int_equal(nvme(7, (struct lost_nvme_view){7, 999, 25000, 2000}),
                      LOST_WAIT);
-    assert_int_equal(nvme(7, (struct lost_nvme_view){6, CLOCK_NEVER, 900000}),
+    assert_int_equal(nvme(0, (struct lost_nvme_view){6, 0, 25000, 2000}),
                      LOST_WAIT);
+    assert_int_equal(
+        nvme(7, (struct lost_nvme_view){6, 0, CLOCK_NEVER, 900000}), LOST_WAIT);
 }
 
 int
