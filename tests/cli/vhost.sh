@@ -53,7 +53,7 @@ vm.size()
 assert vm.do(IN, 0, 8192, 5 * MIB + 512) == OK
 assert vm.ask(11, struct.pack("II", 0, 0)) == struct.pack("II", 0, 1)
 pages = [p for p in range(8 * len(log)) if log[p // 8] >> p % 8 & 1]
-assert pages == [USED >> 12, HEADS >> 12, 1280, 1281, 1282], pages'
+assert pages == [USED >> 12, (USED >> 12) + 1, HEADS >> 12, 1280, 1281, 1282], pages'
 
 check "messages are answered while a write hangs, but a queue stops after it" guest '
 vm = VM()

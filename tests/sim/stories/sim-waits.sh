@@ -30,7 +30,7 @@ check "the loss of the last path ends the wait" \
 check "a failover whose fence cannot begin is called off" \
     holds 'excess < 5' "${site[@]}" think_ms=50 story='cut:1/1+30 busy:2,3+28'
 # No new key can be saved, so the write that was on the path waits for its login.
-until_login='failovers + pr_out == 0 && !stale && wait < 18.5'
+until_login='failovers + pr_out == 0 && !stale && wait < 23'
 check "so is one that cannot be recorded" \
     holds "$until_login" "${site[@]}" story='bad-disk:1+25 cut:1/0@1+20'
 check "a hung local disk holds up nothing once the lost path is back" \

@@ -187,6 +187,7 @@ test_report_tells_what_is_known(void **state)
                 " 'registration': {'state': 'registered', 'number': 3,"
                 "  'key': 'de70001000000003'},"
                 " 'inflight': 7, 'orphans': 1, 'orphan_reads': 2,"
+                " 'held_writes': 0, 'held_writes_total': 0,"
                 " 'view': {'access': 'writable', 'cache': 'volatile',"
                 "  'flush': 'direct', 'oversized': false,"
                 "  'size': 1099511627776}}");
@@ -210,6 +211,7 @@ test_report_is_null_where_nothing_is_known(void **state)
                 " 'registration': {'state': 'unregistered', 'number': null,"
                 "  'key': null},"
                 " 'inflight': 0, 'orphans': 0, 'orphan_reads': 0,"
+                " 'held_writes': 0, 'held_writes_total': 0,"
                 " 'view': null}");
 }
 
@@ -277,7 +279,7 @@ test_report_without_memory_is_null_or_whole(void **state)
         if (allocations < n)
             break;
         nulls += j == NULL;
-        assert_true(!j || json_object_size(j) == 14);
+        assert_true(!j || json_object_size(j) == 16);
         json_decref(j);
     }
     fail_at = 0;

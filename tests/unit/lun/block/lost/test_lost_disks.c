@@ -26,7 +26,7 @@ after(bool keeps_login, const struct sample *samples)
             &t, &(struct lost_disks){
                     .sampled_ms = s->at_ms,
                     .n = 1,
-                    .disks = {{"sda", s->state, keeps_login, s->errors}}});
+                    .disks = {{"sda", s->state, keeps_login, false, s->errors}}});
     return t;
 }
 
