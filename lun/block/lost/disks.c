@@ -59,24 +59,30 @@ lost_disks_follow(struct lost_disks *t, const struct lost_disks *sample)
 
     *t = *sample;
     t->removed_ms = before.removed_ms;
+    t->removed = before.removed;
     for (struct lost_disk *d = t->disks; d < t->disks + t->n; d++) {
         const struct lost_disk added = {.errors = d->errors};
 
+        t->removed &= ~path_bit(d->name);
         follow(d, find(&before, d->name) ?: &added, gap_ms, now_ms);
     }
     for (const struct lost_disk *old = before.disks;
          old < before.disks + before.n; old++)
-        if (!find(t, old->name))
+        if (!find(t, old->name)) {
+            t->removed |= path_bit(old->name);
             t->removed_ms =
                 MAX(t->removed_ms,
                     has_run(old, LOST_AWAY, gap_ms) ? now_ms : old->usable_ms);
+        }
 }
 
 struct lost_exposure
 lost_disks_exposure(const struct lost_disks *t, uint64_t sent_ms)
 {
     bool removed = sent_ms <= t->removed_ms;
-    struct lost_exposure e = {.any = removed, .may_log_in = !removed};
+    struct lost_exposure e = {.any = removed,
+                              .disks = removed ? t->removed : 0,
+                              .may_log_in = !removed};
 
     for (const struct lost_disk *d = t->disks; d < t->disks + t->n; d++)
         if (sent_ms <= d->exposed_ms) {

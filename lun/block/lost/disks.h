@@ -39,6 +39,7 @@ struct lost_disk {
 struct lost_disks {
     uint64_t sampled_ms;
     uint64_t removed_ms; /* exposed_ms of the disks that Linux has removed */
+    uint64_t removed;    /* the last of those, by path_bit */
     size_t n;
     struct lost_disk disks[LUN_PATH_MAX];
 };
@@ -48,7 +49,7 @@ void lost_disks_follow(struct lost_disks *t, const struct lost_disks *sample);
 
 struct lost_exposure {
     bool any;
-    uint64_t disks;  /* by path_bit; without the removed ones */
+    uint64_t disks;  /* by path_bit */
     bool may_log_in; /* logins can end all of it */
 };
 

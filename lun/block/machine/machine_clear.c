@@ -57,11 +57,35 @@ key_is_whole(const struct key_machine *m, uint64_t key)
     return ledger_has_paths_of(&m->ledger, key) || all_disks_are_logged_in(m);
 }
 
+/* Without a reservation, a path carries writes even if it lacks the key.  No abort
+ * reaches those. */
+static bool
+may_escape_abort(const struct key_machine *m, const struct key_step *s)
+{
+    const struct writer_doubt *d = &m->run.doubt;
+    const struct ledger_paths *keyed = &m->ledger.paths;
+    size_t nkeyed = ledger_has_paths_of(&m->ledger, d->newest) ? keyed->n : 0;
+    uint64_t removed = d->disks == WRITER_ANY_DISK ? 0 : d->disks;
+
+    if (!s->r->unreserved || s->r->nvme)
+        return false;
+    for (size_t i = 0; i < m->table.n; i++) {
+        const struct key_path *p = &m->table.paths[i];
+
+        removed &= ~path_bit(p->name);
+        if (!p->logged_in && (d->disks & path_bit(p->name)) &&
+            !key_among(keyed->ports, nkeyed, p->ports))
+            return true;
+    }
+    return removed != 0;
+}
+
 static bool
 doubted_paths_are_logged_in(const struct key_machine *m,
                             const struct key_step *s)
 {
-    return key_paths_are_logged_in(m, s, m->run.doubt.oldest) &&
+    return !may_escape_abort(m, s) &&
+           key_paths_are_logged_in(m, s, m->run.doubt.oldest) &&
            key_paths_are_logged_in(m, s, m->run.doubt.newest);
 }
 
@@ -122,10 +146,12 @@ judge_doubt(struct key_machine *m, const struct key_step *s)
     if (!m->run.clearing)
         m->run.patience_ms = s->r->now_ms + ABORTS_WAIT_MS;
     m->run.clearing = true;
+    m->run.may_reset = may_escape_abort(m, s);
     if (awaits_second_path(m, s))
         pause_briefly(m, s);
-    else if (logged_in || (key_is_listed(&m->listing, d->oldest) &&
-                           key_is_listed(&m->listing, d->newest)))
+    else if (logged_in || m->run.may_reset ||
+             (key_is_listed(&m->listing, d->oldest) &&
+              key_is_listed(&m->listing, d->newest)))
         key_replace_by(m, KEY_TEMPORARY, predecessor(m));
     else
         key_act(m, s, KEY_DO_ASK_PEERS, 0);
@@ -177,7 +203,8 @@ begin_abort(struct key_machine *m, const struct key_step *s)
 {
     const struct key_run *run = &m->run;
     uint64_t key = run->doubt.oldest;
-    bool listed = key_is_listed(&m->listing, run->doubt.newest);
+    bool listed = key_is_listed(&m->listing, run->doubt.newest) &&
+                  !may_escape_abort(m, s);
     bool over = doubted_paths_are_logged_in(m, s) ||
                 (listed && run->old == key && key_is_whole(m, key) &&
                  run->replaced == m->listing.with_key);

@@ -37,6 +37,11 @@ check "without a reservation, a write in flight waits for a path" \
     holds '!stale && failovers >= 1 && excess < 1' "${site[@]}" reserve=manual story=cut:1+20
 check "and one lost path is still fenced" \
     holds '!stale && own_fences >= 1 && excess < 1' "${site[@]}" reserve=manual story=cut/0+20
+# A write must meet the moment between the path's return and the test of its key.
+SIM_SEED=1694115288 check "a path that is lost again before it has the key needs a reset" \
+    holds '!stale' load=zeroes plugins=2 think_ms=300 reserve=manual connections=1 failback_s=2 \
+    selector=round-robin io_uring=7.4 noop_s=2 fast_io_fail_s=2 dev_loss_s=1 polling_s=1 cache=yes pr_ms=300 \
+    aborts=silent settles=no 'story=cut/1@0.371+9.352 cut/0@11.803+11.241 cut:2/0@24.418+7.573'
 
 nvme=("${site[@]}" transport=nvme)
 check "a peer aborts the writes of a lost controller, and no route changes" \
