@@ -57,9 +57,11 @@ after_a_death() {
     vm a write last 0 O
     check "$1: a's last write is held on b's path" caught last
     kill_plugin a
+    # The questions are short.  tgt answers only the last reset or abort that meets a held
+    # command (abort_cmd() in usr/target.c), and 0.6.0 waits for the others without end.
     for build in "${@:2}"; do
-        check "$1: gone waits for it ($build)" gone_says "$build" 1 "$holds" a
-        check "$1: so does --any ($build)" gone_says "$build" 1 "$holds" --any
+        check "$1: gone waits for it ($build)" gone_says "$build" 1 "$holds" a --wait 1s
+        check "$1: so does --any ($build)" gone_says "$build" 1 "$holds" --any --wait 1s
     done
     release_all
     for build in "${@:2}"; do
