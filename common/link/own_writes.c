@@ -95,7 +95,7 @@ find_fencer(const struct answer *answers, size_t n, unsigned turn)
 
 static void
 order_abort(const struct config *c, const struct answer *fencer,
-            struct export_name name, struct own_writes *w)
+            struct export_name name, uint64_t asked_ms, struct own_writes *w)
 {
     struct query order = {.host = fencer->host,
                           .names = &name,
@@ -103,7 +103,7 @@ order_abort(const struct config *c, const struct answer *fencer,
                           .timeout_ms = TIMEOUT_MS};
 
     w->ordered = fencer->unreserved ? fencer->host->number : 0;
-    w->ordered_ms = fencer->unreserved ? clock_real_ms() : 0;
+    w->ordered_ms = fencer->unreserved ? asked_ms : 0;
     name.ask = fencer->unreserved ? EXPORT_ASK_ABORT : EXPORT_ASK_FENCE;
     query_ask(c, &order, 1);
     json_decref(order.texts);
@@ -165,5 +165,5 @@ own_writes_ask(const struct config *c, const struct config_lun *l,
     w->aborting = fencer && (fencer->fences || w->orders);
     if (w->aborting && !fencer->fences && w->aborted < w->epoch &&
         !covers_key(w, fencer->aborted))
-        order_abort(c, fencer, name, w);
+        order_abort(c, fencer, name, asked_ms, w);
 }

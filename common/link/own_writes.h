@@ -28,7 +28,7 @@ struct own_writes {
     /* On a LUN that is not reserved, a host goes on writing without its key.  So only
      * an abort counts that it has ordered itself, and only for earlier losses. */
     unsigned ordered;    /* that peer's number; or 0 */
-    uint64_t ordered_ms; /* clock_real_ms, before the order */
+    uint64_t ordered_ms; /* clock_real_ms; it had begun no abort by then */
 };
 
 /* own_writes_ask - ask once.  An abort that it orders shows in a later call.  A silent
