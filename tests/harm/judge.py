@@ -34,9 +34,9 @@ class Allowance(Enum):
     NO_RESERVATION = "guarantees.md#missing-reservation"
     KILLED_VM = "guarantees.md#killed-vm"
     NOT_NAMED = "guarantees.md#unfenced-dead-host"
-    REMAP = "guarantees.md#remapped-lun"
+    REMAP = "guarantees.md#a-stable-mapping"
     # It does not try these on kernel hosts; over iscsi:// the flush must fail.
-    CACHE = "guarantees.md#lost-write-cache"
+    CACHE = "guarantees.md#a-protected-write-cache"
     # Errors
     SHARED_FLUSH = "guarantees.md#shared-flush-error"
     # Waits
