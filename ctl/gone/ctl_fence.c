@@ -115,6 +115,9 @@ advice_of(const struct task *task, const struct gone_target *t)
             "TLS works with no host: renew the certificates or the CRL (see "
             "detourctl check); if no host has failed, run detourctl gone --any "
             "--force");
+    case GONE_QUIESCING:
+        return text_format("its NVMe target cannot fence: wait %.0f s",
+                           task->view.quiesce_s);
     case GONE_FAILED:
         return text_format("remove that cause; " OR_FORCE);
     default:
@@ -263,7 +266,8 @@ add_task(struct round *r, const struct config_lun *l)
     if (task->view.ntargets == 0)
         return;
     task->view.cheap = aborts_are_cheap(r, l);
-    task->view.quiesce_s = quiesce_s(r, l);
+    if (l->reserve != CONFIG_RESERVE_NEVER)
+        task->view.quiesce_s = quiesce_s(r, l);
     r->n++;
 }
 
@@ -503,7 +507,7 @@ outlook_of(const struct round *r)
 
         if (is_hopeless(task))
             return CTL_FENCE_HOPELESS;
-        if (awaits_quiesce(task))
+        if (step == GONE_QUIESCING || awaits_quiesce(task))
             return CTL_FENCE_QUIESCE;
         if (step == GONE_WATCH || step == GONE_ORDER || step == GONE_RUNNING ||
             step == GONE_NO_TLS)

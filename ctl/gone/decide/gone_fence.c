@@ -333,6 +333,27 @@ lun_has_no_fences(const struct gone_view *v)
     return false;
 }
 
+/* Without fences, a host's own writes end within the quiesce time of its death.  One
+ * that is only silent has either died before the question, or has not left the VM. */
+static bool
+any_is_quiescing(const struct gone_view *v)
+{
+    for (size_t member = 0; member < LUN_MEMBERS_MAX; member++) {
+        const struct gone_report *answer = answer_of(v, member);
+
+        for (size_t i = 0; answer && answer->no_fences && i < v->ntargets;
+             i++) {
+            const struct gone_target *t = &v->targets[i];
+            double waited_s = t->off ? t->off_s : v->after_s;
+
+            if (t->cause != GONE_STUCK && answer->hosts[i].key &&
+                waited_s < v->quiesce_s)
+                return true;
+        }
+    }
+    return false;
+}
+
 struct gone_decision
 gone_fence_decide(const struct gone_view *v)
 {
@@ -346,14 +367,15 @@ gone_fence_decide(const struct gone_view *v)
     if (v->incomplete && v->incomplete_s < GONE_ANSWERS_S &&
         v->after_s < fence_s && !v->returned) {
         d.step = GONE_WATCH;
-    } else if (v->ntargets == 0 || (v->returned && !pending) ||
-               lun_has_no_fences(v)) {
+    } else if (v->ntargets == 0 || (v->returned && !pending)) {
         d.step = GONE_NOTHING;
     } else if (!v->returned &&
                (fence_s <= v->after_s || !rule_kept(RULE_GONE_FENCE))) {
         d.step = GONE_FENCED;
     } else if (find_cleared(v, &d)) {
         return d;
+    } else if (lun_has_no_fences(v)) {
+        d.step = any_is_quiescing(v) ? GONE_QUIESCING : GONE_NOTHING;
     } else if (!v->returned && any_is_unverified(v)) {
         d.step = GONE_NO_TLS;
     } else if (fence_is(answer, GONE_FENCE_RUNNING)) {

@@ -20,6 +20,8 @@
  * Without a reservation, an abort does not keep a live host from writing.  Only hosts
  * that are off or have booted since are fenced there.
  *
+ * An NVMe target that cannot fence leaves only the quiesce time, for each start.
+ *
  * On NVMe a host cannot fence its old keys itself, so a fence that is running is
  * waited for even after that host has booted. */
 #ifndef DETOUR_CTL_HA_GONE_FENCE_H
@@ -78,14 +80,14 @@ struct gone_view {
     size_t ntargets;
     /* Of each member, about the targets.  NULL: none, or an incomplete one. */
     struct gone_report *answers[LUN_MEMBERS_MAX];
-    size_t self;     /* this host among them; or LUN_MEMBERS_MAX */
-    const char *id;  /* the LUN's identity on this host, or "" */
-    double after_s;  /* they were asked for this long after the question */
-    double quiet_s;  /* a plugin that runs is heard more often than this */
+    size_t self;      /* this host among them; or LUN_MEMBERS_MAX */
+    const char *id;   /* the LUN's identity on this host, or "" */
+    double after_s;   /* they were asked for this long after the question */
+    double quiet_s;   /* a plugin that runs is heard more often than this */
     double quiesce_s; /* NVMe: a dead host's writes end by then; or 0 */
-    bool alone;      /* no other host answers */
-    bool returned;   /* all targets answer again: no new fence is wanted */
-    bool cheap;      /* quirk_cheap_abort */
+    bool alone;       /* no other host answers */
+    bool returned;    /* all targets answer again: no new fence is wanted */
+    bool cheap;       /* quirk_cheap_abort */
     /* A proxy that answered a moment ago has not now.  It may be the fencer, or
      * the only one that hears a target or knows of a fence. */
     bool incomplete;
@@ -109,6 +111,7 @@ enum gone_step {
     GONE_ALONE,      /* all targets may be well */
     GONE_UNRESERVED, /* it would not stop a host that lives */
     GONE_NO_TLS,     /* see GONE_UNVERIFIED */
+    GONE_QUIESCING,  /* the target cannot fence, but its quiesce time will do */
     GONE_FAILED,
 };
 

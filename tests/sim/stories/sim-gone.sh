@@ -50,6 +50,14 @@ check "but a silent one is waited for" \
     holds '!stale && start > 10 && fences == 0' "${site[@]}" reserve=manual story='cut:3+18 vanish:3@0.5+20'
 check "a dead host whose key an NVMe target has lost is waited for" \
     holds '!stale' "${site[@]}" transport=nvme story='cut:1+30 forget@0.2 death:1@0.3+35'
+# Such a LUN is never reserved, and status says so.
+early=(transport=nvme preempt=early 'ignore=status,stuck')
+for how in death vanish; do
+    check "$how: on an NVMe target that cannot fence, a start waits for the quiesce time" \
+        holds '!stale && !refused && start < 29' "${site[@]}" "${early[@]}" story="cut:1+30 $how:1@0.5+30"
+done
+check "but not for a host in maintenance" \
+    holds 'start < 0.6' "${site[@]}" "${early[@]}" story='shutdown:3+20 start-vm:1@12'
 
 check "gone fences a dead host that has booted without paths" \
     holds '!stale && others < 0.2' seeds=4 story='cut:3+25 death:3@0.1+1.1'

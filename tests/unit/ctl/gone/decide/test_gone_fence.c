@@ -421,6 +421,23 @@ test_lun_that_is_never_reserved_waits_for_no_fence(void **state)
 }
 
 static void
+test_nvme_target_without_fences_needs_the_quiesce_time(void **state)
+{
+    (void)state;
+    all_refuse();
+    json_object_set_new(answers[0], "no_fences", json_true());
+    v.quiesce_s = 25;
+    assert_step(GONE_QUIESCING);
+    v.after_s = 25;
+    assert_step(GONE_NOTHING);
+    v.targets[0].off = true;
+    v.targets[0].off_s = 24;
+    assert_step(GONE_QUIESCING);
+    knows(0, "key", json_false());
+    assert_step(GONE_NOTHING);
+}
+
+static void
 assert_refused_without(json_t *part, const char *key)
 {
     json_t *value = json_incref(json_object_get(part, key));
@@ -501,6 +518,7 @@ main(void)
         T(test_refusal_delays_no_host_that_proves_its_life),
         T(test_without_a_reservation_only_hosts_that_are_off_are_aborted),
         T(test_lun_that_is_never_reserved_waits_for_no_fence),
+        T(test_nvme_target_without_fences_needs_the_quiesce_time),
         T(test_incomplete_report_is_refused),
         T(test_completed_abort_of_the_key_spares_a_carrier),
     };
