@@ -444,6 +444,45 @@ draw_ports(void)
         draw_start(add(ANY_FAULT), &story.faults[dice(story.n)]);
 }
 
+/* The focus loses power while its peer carries a write.  Its proxy returns first, and
+ * is the only one that knows of that carrier. */
+static void
+draw_boot_behind_carrier(uint64_t at, uint64_t length)
+{
+    place(BIT(PAUSE_PROXY), peer, at, length);
+    place(BIT(VANISH), focus, at + 100 * MS, between(0, 1) + 200 * MS);
+    place(BIT(STOP_PLUGIN), focus, at + 200 * MS, length);
+    if (one_in(2))
+        place(BIT(KILL_PROXY), focus, at + between(1, 6), 0);
+}
+
+/* A process ends while its write hangs in the kernel, so only locks and files tell
+ * its successor of that write.  The device may be without paths meanwhile. */
+static void
+draw_crashes(void)
+{
+    bool carried = !one_in(3);
+    uint64_t host = carried ? peer : focus, length = between(6, 25);
+    uint64_t at = carried ? 1500 * MS : 0;
+    struct fault *hang = place(BIT(HANG), host, at, length);
+
+    if (carried)
+        place(BIT(REDIRECT), focus, 0, at + between(2, 25));
+    at += 200 * MS + dice(300) * MS;
+    if (carried && one_in(2)) {
+        draw_boot_behind_carrier(at, length);
+        return;
+    }
+    if (one_in(3))
+        hang->paths = BIT(dice(site.paths));
+    if (one_in(2))
+        place(BIT(UNPLUG), host, at, between(1, 4));
+    place(carried ? KINDS(KILL_PROXY, STOP_PROXY) : BIT(KILL_PLUGIN), host,
+          at + dice(2000) * MS, 0);
+    if (one_in(3))
+        draw_start(add(ANY_FAULT), hang);
+}
+
 /* Fibre Channel has no pings, so Linux gives up a path soon only if the fabric
  * reports its loss. */
 static void
@@ -484,7 +523,8 @@ story_draw(void)
                                           [STORIES_VIEWS] = draw_views,
                                           [STORIES_BUSY] = draw_busy,
                                           [STORIES_LINKS] = draw_links,
-                                          [STORIES_PORTS] = draw_ports};
+                                          [STORIES_PORTS] = draw_ports,
+                                          [STORIES_CRASHES] = draw_crashes};
     unsigned host = dice(site.hosts);
     /* A cluster that has been calm for a minute asks less often. */
     uint64_t start = dice(1000) * MS + (one_in(40) ? 65 * SECOND : 0);

@@ -7,7 +7,7 @@ score: $(if $(COMMIT),,simulator)
 	  $(if $(ROWS),--rows $(ROWS)) $(if $(SETS),--sets $(SETS)) \
 	  $(if $(HOSTS),--hosts $(HOSTS)) $(if $(STORY),'--story=$(STORY)') \
 	  $(SEED:%=--seed=%) $(SCALE:%=--scale=%) $(COMMIT:%=--commit=%) $(BASE:%=--base=%) \
-	  $(WORST:%=--worst=%) $(JOBS:%=--jobs=%)
+	  $(WORST:%=--worst=%) $(JOBS:%=--jobs=%) $(if $(SIM),--settings $(SIM))
 sim-mutants: simulator
 	@tests/sim/mutants $(BUILD)/sim/sim $(T)
 sim-same: simulator

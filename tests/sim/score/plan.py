@@ -108,11 +108,12 @@ class Run(NamedTuple):
     seed: int
     story: str  # or the kind that the seed draws
     since: float
+    settings: tuple[str, ...] = ()
 
     def arguments(self, faults: str = "") -> list[str]:
         """faults: what an earlier report says that this run has drawn."""
         story = faults.replace(";", " ") or self.story.replace("PEER", str(1 + self.hosts // 2))
-        settings = [word for word in story.split() if "=" in word]
+        settings = [word for word in story.split() if "=" in word] + list(self.settings)
         story = " ".join(word for word in story.split() if "=" not in word)
         draws = self.set == "drawn" and not faults
         return [f"seed={self.seed}", f"hosts={self.hosts}", "think_ms=500", *ROWS[self.row].split(), *settings,
