@@ -230,8 +230,8 @@ fence_preempted(struct fence *f, uint64_t victim, int result)
         f->preempted = true;
     if (result < 0) /* the next reading shows whether the key is gone */
         return;
-    f->accounted &= result == 0;
-    f->owes_reset |= result > 0 || key_is_of_session(victim);
+    f->accounted &= result == 0 && !f->keyless;
+    f->owes_reset |= result > 0 || key_is_of_session(victim) || f->keyless;
     f->promise = 0;
     if (result == 0 && key_is_ordinary(victim))
         f->ordinary = victim;

@@ -10,6 +10,7 @@
  *   (lun/block/machine/machine_clear.c).
  * - iscsi:// has a key for each session, and cannot keep that order.  All its keys
  *   are therefore temporary.
+ * - Without a reservation, a path can write without a key, so no abort is complete.
  * - A key that is gone without our abort proves nothing, because another abort may
  *   not have completed.  Nor does our abort, if another key may have come and gone
  *   since.  Only the host's promise that it has had no other key rules that out.
@@ -34,10 +35,11 @@ enum fence_step {
     FENCE_IMPOSSIBLE,   /* it would take a LUN RESET, and there is none */
 };
 
-/* One fence.  Starts zeroed, but for the first five fields. */
+/* One fence.  Starts zeroed, but for the first six fields. */
 struct fence {
     unsigned host;  /* FENCE_NO_HOST: it only reads the keys */
     bool accounted; /* every key that the host has lost was aborted by us */
+    bool keyless;   /* on SCSI, the host may have written without its key */
 
     /* A host's fence of its own old keys, under its exclusive lock. */
     bool no_new_keys;

@@ -531,10 +531,13 @@ try_fence(struct lun *l, unsigned host, uint64_t deadline_ms)
 {
     struct fence_try *t = LOCKED(&l->lock, begin_try_locked(l, host));
     struct fence_result result;
+    struct lun_status st;
     int err;
 
     if (!t)
         return -ENOMEM;
+    lun_get_status(l, &st);
+    t->fence.keyless |= lun_lacks_reservation(&st) && !st.nvme;
     t->via.deadline_ms = deadline_ms;
     err = lun_fence_via(l, &t->fence, &t->via);
     if (err && t->fence.preempted && err != -EOPNOTSUPP) {

@@ -18,6 +18,7 @@ constexpr uint64_t WRITER_ANY_DISK = UINT64_MAX;
 /* Which keys of a host may have writes in the array.  Starts zeroed. */
 struct writer_doubt {
     bool any;
+    bool earlier_boot;       /* some are from before this boot */
     uint64_t oldest, newest; /* 0: the epoch was lost */
     uint64_t disks;          /* the paths that may have them */
 };

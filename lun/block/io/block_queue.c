@@ -310,7 +310,7 @@ note_given_up(const struct block_request *r, int error)
     struct block *b = r->q->b;
     bool may_be_held = lun_error_class(error) == LUN_CLASS_PATH ||
                        (error == -EBADE && block_unwanted(r) && !r->has_copy);
-    uint64_t disks = error == -EBADE ? 0 : WRITER_ANY_DISK;
+    uint64_t disks = error == -EBADE ? 0 : r->copies;
 
     if (b->drains || !lun_op_writes(r->io.op) || error >= 0 || !may_be_held ||
         r->ticket.over)
@@ -685,6 +685,7 @@ block_submit(void *opaque, struct lun_io *io)
     r->q = q;
     r->done = 0;
     r->has_copy = false;
+    r->copies = WRITER_ANY_DISK;
     hold_begin(q->b, r);
     lun_tally_begin(io);
     q->b->inflight++;

@@ -54,15 +54,15 @@ hold_begin(struct block *b, struct block_request *r)
         t->losses = lost_count_before(b, t->sent_ms);
 }
 
-/* The key machine follows up a write that Linux has failed.  One that has conflicted
- * is sent again by detour itself, so path_fence = no does not excuse it. */
+/* A write that has conflicted is sent again by detour itself, so path_fence = no does
+ * not excuse it. */
 static bool
 is_due_on_scsi(const struct block *b, const struct hold_ticket *t, int error)
 {
-    if (lun_error_class(error) == LUN_CLASS_PATH ||
-        (error != -EBADE && !b->holds_writes))
-        return false;
-    return lost_may_be_repeated(b, t->sent_ms);
+    if (lun_error_class(error) == LUN_CLASS_PATH)
+        return true;
+    return (error == -EBADE || b->holds_writes) &&
+           lost_may_be_repeated(b, t->sent_ms);
 }
 
 bool
@@ -143,6 +143,11 @@ judge_on_scsi(struct block *b, struct block_request *r, struct rounds *x)
     struct lost_scsi_write w;
     enum lost_next next;
 
+    /* The key machine follows up a write that Linux has failed. */
+    if (lun_error_class(r->io.error) == LUN_CLASS_PATH) {
+        r->copies = lost_used_since(b, r->ticket.sent_ms);
+        return LOST_OVER;
+    }
     if (!exposure.any || !find_cost(b, x))
         return LOST_OVER;
     w = x->cost;

@@ -30,10 +30,10 @@ enum block_where {
 struct block_request {
     struct lun_io io;
     struct block_queue *q;
-    uint64_t done;          /* bytes read or written so far */
-    uint64_t flush_ticket;  /* the device's, when it was submitted */
-    bool has_copy;          /* a failed path that is not fenced may hold it */
-    uint64_t copies;        /* with has_copy: which one, by path_bit */
+    uint64_t done;         /* bytes read or written so far */
+    uint64_t flush_ticket; /* the device's, when it was submitted */
+    bool has_copy;         /* a failed path that is not fenced may hold it */
+    uint64_t copies;       /* which, also after a path error; by path_bit */
     struct hold_ticket ticket;
     struct device *device;  /* while with a worker */
     unsigned shares;        /* of the cap, while it is in the kernel */

@@ -92,3 +92,14 @@ lost_disks_exposure(const struct lost_disks *t, uint64_t sent_ms)
         }
     return e;
 }
+
+uint64_t
+lost_disks_used_since(const struct lost_disks *t, uint64_t sent_ms)
+{
+    uint64_t disks = lost_disks_exposure(t, sent_ms).disks;
+
+    for (const struct lost_disk *d = t->disks; d < t->disks + t->n; d++)
+        if (sent_ms <= d->usable_ms || d->hasty)
+            disks |= path_bit(d->name);
+    return disks;
+}

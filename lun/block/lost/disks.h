@@ -58,4 +58,8 @@ struct lost_exposure {
 struct lost_exposure lost_disks_exposure(const struct lost_disks *t,
                                          uint64_t sent_ms);
 
+/* lost_disks_used_since - the disks, by path_bit, that Linux may have given such a
+ * write to.  If it has failed the write, any of them may hold it. */
+uint64_t lost_disks_used_since(const struct lost_disks *t, uint64_t sent_ms);
+
 #endif

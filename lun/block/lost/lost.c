@@ -143,6 +143,13 @@ lost_exposure_of(struct block *b, uint64_t sent_ms, bool *paused)
     return lost_disks_exposure(&t, sent_ms);
 }
 
+uint64_t
+lost_used_since(struct block *b, uint64_t sent_ms)
+{
+    SCOPED_LOCK(&b->lost->lock);
+    return lost_disks_used_since(&b->lost->disks, sent_ms);
+}
+
 /* ---- NVMe ---------------------------------------------------------------- */
 
 static void

@@ -46,6 +46,9 @@ bool lost_may_be_repeated(const struct block *b, uint64_t sent_ms);
 struct lost_exposure lost_exposure_of(struct block *b, uint64_t sent_ms,
                                       bool *paused);
 
+/* lost_used_since - lost_disks_used_since. */
+uint64_t lost_used_since(struct block *b, uint64_t sent_ms);
+
 /* ---- NVMe ---------------------------------------------------------------- */
 
 /* lost_count_before - the losses so far, for a write that is about to be sent.

@@ -57,27 +57,53 @@ key_is_whole(const struct key_machine *m, uint64_t key)
     return ledger_has_paths_of(&m->ledger, key) || all_disks_are_logged_in(m);
 }
 
-/* Without a reservation, a path carries writes even if it lacks the key.  No abort
- * reaches those. */
+/* A process that has just started knows only the listing. */
 static bool
-may_escape_abort(const struct key_machine *m, const struct key_step *s)
+takes_keyless_writes(const struct key_machine *m, const struct key_step *s)
 {
-    const struct writer_doubt *d = &m->run.doubt;
-    const struct ledger_paths *keyed = &m->ledger.paths;
-    size_t nkeyed = ledger_has_paths_of(&m->ledger, d->newest) ? keyed->n : 0;
-    uint64_t removed = d->disks == WRITER_ANY_DISK ? 0 : d->disks;
+    return !s->r->nvme && (s->r->unreserved || !m->listing.reserved);
+}
 
-    if (!s->r->unreserved || s->r->nvme)
+/* The ledger also names the paths whose REGISTER has failed. */
+static bool
+has_had_key(const struct key_machine *m, const struct key_path *p, uint64_t key)
+{
+    const struct ledger_paths *keyed = &m->ledger.paths;
+    size_t listed = m->listing.with_key;
+
+    return ledger_has_paths_of(&m->ledger, key) &&
+           key_among(keyed->ports, keyed->n, p->ports) &&
+           (listed == 0 || listed >= keyed->n);
+}
+
+bool
+key_misses_a_path(const struct key_machine *m, const struct key_step *s,
+                  uint64_t key, uint64_t disks)
+{
+    uint64_t removed = disks == WRITER_ANY_DISK ? 0 : disks;
+
+    if (!takes_keyless_writes(m, s))
         return false;
     for (size_t i = 0; i < m->table.n; i++) {
         const struct key_path *p = &m->table.paths[i];
 
         removed &= ~path_bit(p->name);
-        if (!p->logged_in && (d->disks & path_bit(p->name)) &&
-            !key_among(keyed->ports, nkeyed, p->ports))
+        if (!p->logged_in && (disks & path_bit(p->name)) &&
+            !has_had_key(m, p, key))
             return true;
     }
     return removed != 0;
+}
+
+/* An earlier boot may have had a path that this one has not found. */
+static bool
+may_escape_abort(const struct key_machine *m, const struct key_step *s)
+{
+    const struct writer_doubt *d = &m->run.doubt;
+
+    if (d->earlier_boot && key_is_listed(&m->listing, d->newest))
+        return takes_keyless_writes(m, s);
+    return key_misses_a_path(m, s, d->newest, d->disks);
 }
 
 static bool

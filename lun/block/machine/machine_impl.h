@@ -46,6 +46,12 @@ bool key_paths_are_logged_in(const struct key_machine *m,
                              const struct key_step *s, uint64_t key);
 bool key_is_whole(const struct key_machine *m, uint64_t key);
 
+/* key_misses_a_path - without a reservation, a path carries writes even if it lacks the
+ * key.  May one of these disks be such a path, and not have logged in since?  Then
+ * nothing that is known about key covers its writes. */
+bool key_misses_a_path(const struct key_machine *m, const struct key_step *s,
+                       uint64_t key, uint64_t disks);
+
 /* key_possible_paths - those that may have a key of this host; none if Linux has
  * removed one of them. */
 struct ledger_paths key_possible_paths(const struct key_machine *m);

@@ -95,10 +95,11 @@ is_usable(const struct key_machine *m)
 
 /* After a boot, the writes of all processes are in doubt. */
 static bool
-may_keep_key(const struct key_machine *m)
+may_keep_key(const struct key_machine *m, const struct key_step *s)
 {
     return is_current(m) && m->listing.key == m->debt.key &&
-           !(m->debt.causes & KEY_OWES_BOOT);
+           !(m->debt.causes & KEY_OWES_BOOT) &&
+           !key_misses_a_path(m, s, m->debt.key, m->debt.disks);
 }
 
 /* ---- keeping the key ----------------------------------------------------- */
@@ -147,7 +148,7 @@ reading(struct key_machine *m, const struct key_step *s)
         key_finish(m, s, -EBUSY);
     else if (is_usable(m))
         key_enter(m, KEY_RESERVING);
-    else if (may_keep_key(m))
+    else if (may_keep_key(m, s))
         key_enter(m, KEY_REVIEWING);
     else
         key_enter(m, KEY_DRAINING);

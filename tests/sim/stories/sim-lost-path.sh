@@ -37,11 +37,21 @@ check "without a reservation, a write in flight waits for a path" \
     holds '!stale && failovers >= 1 && excess < 1' "${site[@]}" reserve=manual story=cut:1+20
 check "and one lost path is still fenced" \
     holds '!stale && own_fences >= 1 && excess < 1' "${site[@]}" reserve=manual story=cut/0+20
-# A write must meet the moment between the path's return and the test of its key.
-SIM_SEED=1694115288 check "a path that is lost again before it has the key needs a reset" \
-    holds '!stale' load=zeroes plugins=2 think_ms=300 reserve=manual connections=1 failback_s=2 \
-    selector=round-robin io_uring=7.4 noop_s=2 fast_io_fail_s=2 dev_loss_s=1 polling_s=1 cache=yes pr_ms=300 \
-    aborts=silent settles=no 'story=cut/1@0.371+9.352 cut/0@11.803+11.241 cut:2/0@24.418+7.573'
+# A busy port takes writes, but no key.
+keyless=("${site[@]}" seeds=4 reserve=manual "${HASTY[@]}" aborts=silent)
+check "a path that is lost again before it has the key needs a reset" \
+    holds '!stale' "${keyless[@]}" 'story=cut:1/1+8 busy:1/1@7+10 cut:1/1@12+20'
+for dev_loss_s in 0 1; do
+    check "also if Linux fails the write, and the key's own path returns (dev_loss_s=$dev_loss_s)" \
+        holds '!stale' "${keyless[@]}" dev_loss_s=$dev_loss_s \
+        'story=cut:1/1+8 busy:1/1@7+10 cut:1/1@12+40 cut:1/0@12+8'
+done
+for event in reboot:1@13+3 death:1@13+30; do
+    check "or if the host loses power (${event%:*})" \
+        holds '!stale && resets >= 1' "${keyless[@]}" "story=cut:1/1+8 busy:1/1@7+10 cut:1/1@12+40 $event"
+done
+check "a path that was dead before the write needs none" \
+    holds '!stale && resets == 0' "${site[@]}" reserve=manual 'story=cut:1/0+90 cut:1/1@25+20'
 
 nvme=("${site[@]}" transport=nvme)
 check "a peer aborts the writes of a lost controller, and no route changes" \

@@ -23,10 +23,10 @@ after(bool keeps_login, const struct sample *samples)
 
     for (const struct sample *s = samples; s->at_ms; s++)
         lost_disks_follow(
-            &t, &(struct lost_disks){
-                    .sampled_ms = s->at_ms,
-                    .n = 1,
-                    .disks = {{"sda", s->state, keeps_login, false, s->errors}}});
+            &t, &(struct lost_disks){.sampled_ms = s->at_ms,
+                                     .n = 1,
+                                     .disks = {{"sda", s->state, keeps_login,
+                                                false, s->errors}}});
     return t;
 }
 
@@ -112,6 +112,21 @@ test_removed_disk_cannot_log_in(void **)
     assert_false(exposes(t, 2500));
 }
 
+static void
+test_failed_write_can_be_on_a_removed_disk_but_not_on_a_dead_one(void **)
+{
+    struct lost_disks t = ISCSI({1000, LOST_RUNNING, 0}, {2000, LOST_AWAY, 0},
+                                {3000, LOST_AWAY, 0});
+
+    assert_int_equal(lost_disks_used_since(&t, 2500), 0);
+    lost_disks_follow(&t, &(struct lost_disks){.sampled_ms = 4000,
+                                               .n = 1,
+                                               .disks = {{.name = "sdb"}}});
+    assert_int_equal(lost_disks_used_since(&t, 2500), path_bit("sdb"));
+    assert_int_equal(lost_disks_used_since(&t, 1500),
+                     path_bit("sda") | path_bit("sdb"));
+}
+
 int
 main(void)
 {
@@ -125,6 +140,8 @@ main(void)
         cmocka_unit_test(
             test_fibre_channel_errors_count_only_if_the_disk_may_have_stopped),
         cmocka_unit_test(test_removed_disk_cannot_log_in),
+        cmocka_unit_test(
+            test_failed_write_can_be_on_a_removed_disk_but_not_on_a_dead_one),
     };
 
     return cmocka_run_group_tests(tests, nullptr, nullptr);
