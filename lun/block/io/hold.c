@@ -95,6 +95,7 @@ struct rounds {
     struct own_writes peers;
     uint64_t asked_ms; /* when they were first asked; or 0 */
     uint64_t last_asked_ms;
+    uint64_t pathless_ms; /* the last round without a live controller */
     uint64_t
         fencing_ms; /* when this host may last have been another's fencer */
     struct state_check disk;
@@ -279,11 +280,15 @@ may_be_fencing(const struct block *b, struct rounds *x)
     return x->fencing_ms && x->now_ms < x->fencing_ms + OTHERS_FIRST_MS;
 }
 
-/* While no peer can abort, each question connects to all of them. */
+/* While no peer can abort, each question connects to all of them.  When this host's
+ * controllers return, theirs probably do too. */
 static bool
 spares_peers(const struct rounds *x)
 {
-    return !x->peers.follows && x->epoch == x->peers.epoch &&
+    bool has_returned =
+        x->pathless_ms < x->now_ms && x->now_ms < x->pathless_ms + TURN_MS;
+
+    return !x->peers.follows && x->epoch == x->peers.epoch && !has_returned &&
            x->now_ms > x->asked_ms + ASK_ALL_MS &&
            x->now_ms < x->last_asked_ms + ASK_ALL_MS;
 }
@@ -296,6 +301,8 @@ ask_peers(struct block *b, struct rounds *x)
 {
     struct own_writes *q = &x->peers;
 
+    if (!lost_has_controller(b))
+        x->pathless_ms = x->now_ms;
     if (!rule_kept(RULE_PEER_ABORT) || spares_peers(x) || !block_enter(b))
         return;
     x->last_asked_ms = x->now_ms;
