@@ -57,6 +57,35 @@ writer_mark_exists(int fd)
     return load(fd).version == VERSION;
 }
 
+/* returns: -1 if there is no such file */
+static int
+open_mark(const struct lun_options *opt, const char *process, int flags)
+{
+    char path[PATH_MAX];
+
+    if (!opt->rundir)
+        return -1;
+    snprintf(path, sizeof path, "%s/%s@%s.lock", opt->rundir, opt->name,
+             process);
+    return shared_open(path, flags, 0);
+}
+
+uint64_t
+writer_mark_of_predecessor(const struct lun_options *opt)
+{
+    SCOPED_FD fd = open_mark(opt, opt->process, O_RDONLY);
+
+    return writer_mark_get(fd);
+}
+
+void
+writer_mark_remove(const struct lun_options *opt)
+{
+    SCOPED_FD fd = open_mark(opt, opt->process, O_WRONLY);
+
+    (void)!ftruncate(fd, 0);
+}
+
 void
 writer_doubt_add(struct writer_doubt *d, const struct ledger *g, uint64_t key,
                  uint64_t disks)
@@ -95,11 +124,7 @@ static int
 require_mark(void *collection, const char *process)
 {
     const struct collection *c = collection;
-    char path[PATH_MAX];
-
-    snprintf(path, sizeof path, "%s/%s@%s.lock", c->opt->rundir, c->opt->name,
-             process);
-    SCOPED_FD fd = shared_open(path, O_RDONLY, 0);
+    SCOPED_FD fd = open_mark(c->opt, process, O_RDONLY);
 
     if (strcmp(process, c->opt->process) != 0 && !writer_mark_exists(fd))
         writer_doubt_add(c->doubt, c->ledger, c->ledger->used, WRITER_ANY_DISK);

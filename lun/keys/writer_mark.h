@@ -33,6 +33,14 @@ void writer_mark_set(int fd, uint64_t key, uint64_t disks);
 uint64_t writer_mark_get(int fd);
 bool writer_mark_exists(int fd);
 
+/* For iscsi://, which sets no mark, but can follow a process on a kernel device.
+ *
+ * writer_mark_of_predecessor - the key in the mark of opt->process, or 0.
+ * writer_mark_remove - before the first write.  A cleared mark would tell a later
+ * process on a kernel device that this one has left none. */
+uint64_t writer_mark_of_predecessor(const struct lun_options *opt);
+void writer_mark_remove(const struct lun_options *opt);
+
 /* writer_doubt_add - add key, unless g shows that its writes are over. */
 void writer_doubt_add(struct writer_doubt *d, const struct ledger *g,
                       uint64_t key, uint64_t disks);

@@ -3,8 +3,10 @@
  * key, and host 2 fences it.  The write must not land afterwards. */
 #include <pthread.h>
 
+#include "common/file/hostlock.h"
 #include "lun/keys/boot_mark.h"
 #include "lun/keys/epoch.h"
+#include "lun/keys/writer_mark.h"
 #include "tests/unit/lun/iscsi/array_san.h"
 
 #define DEVICE "iscsi://127.0.0.2/" SAN_IQN "/1"
@@ -322,6 +324,28 @@ test_list_of_fenced_keys_is_no_evidence(void **state)
     host_down(&b);
 }
 
+/* Such a process leaves a writer mark, and no file of keys. */
+static void
+test_predecessor_on_a_kernel_device_is_fenced(void **)
+{
+    char rundir[PATH_MAX];
+    struct hostlock lock;
+    struct host a;
+    struct host b;
+
+    leave_a_write(&b);
+    snprintf(rundir, sizeof rundir, "%s/host1", dir);
+    assert_int_equal(san_run("rm %s/t.vm.keys", rundir), 0);
+    assert_int_equal(hostlock_open(&lock, rundir, nullptr, "t", "vm"), 0);
+    writer_mark_set(lock.fds[0], key_of_host_1(&b), WRITER_ANY_DISK);
+    start(&a, 1, "vm");
+    assert_no_stale_write(&a);
+    assert_false(writer_mark_exists(lock.fds[0]));
+    hostlock_close(&lock);
+    host_down(&a);
+    host_down(&b);
+}
+
 /* The host that took its key may have died during the abort. */
 static void
 test_host_without_a_key_needs_a_receipt(void **state)
@@ -389,6 +413,7 @@ main(int argc, char **argv)
         array_test(test_reset_longer_than_a_fence_may_wait_is_sent_once),
         array_test(test_host_that_is_new_to_the_lun_ends_the_write),
         array_test(test_list_of_fenced_keys_is_no_evidence),
+        array_test(test_predecessor_on_a_kernel_device_is_fenced),
         array_test(test_host_without_a_key_needs_a_receipt),
         array_test(test_fence_fails_if_the_array_refuses_the_reset),
         array_test(test_registering_after_lost_keys_reads_the_keys_once),
