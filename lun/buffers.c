@@ -26,7 +26,7 @@ class_of(size_t size)
     unsigned class = 0;
 
     while (class_size(class) < size)
-        class ++;
+        class++;
     return class;
 }
 
@@ -42,16 +42,29 @@ take(struct buffers *s, unsigned class)
     return buf;
 }
 
-/* false: there is no room for it */
-static bool
+static void *
+take_other_size(struct buffers *s, unsigned class)
+{
+    for (unsigned other = 0; other < BUFFERS_CLASSES; other++)
+        if (other != class && s->idle[other])
+            return take(s, other);
+    return nullptr;
+}
+
+/* Idle buffers of other sizes make way, or a past job's would stay for good.
+ * returns: nullptr if buf is kept; else a buffer to free: buf, or one that has
+ *          made way for another try */
+static void *
 lay(struct buffers *s, unsigned class, void *buf, size_t most)
 {
+    if (class_size(class) > most)
+        return buf;
     if (class_size(class) > most - s->kept)
-        return false;
+        return take_other_size(s, class) ?: buf;
     memcpy(buf, &s->idle[class], sizeof(void *));
     s->idle[class] = buf;
     s->kept += class_size(class);
-    return true;
+    return nullptr;
 }
 
 void *
@@ -75,17 +88,19 @@ buffers_get(struct buffers *b, size_t size)
 void
 buffers_put(struct buffers *b, void *buf, size_t size)
 {
-    unsigned class;
-    bool laid;
+    while (buf) {
+        unsigned class = class_of(size);
+        void *surplus = size <= BUFFERS_SMALL
+                            ? lay(b, class, buf, BUFFERS_KEPT)
+                            : LOCKED(&shared_lock,
+                                     lay(&shared, class, buf, BUFFERS_SHARED));
 
-    if (!buf)
-        return;
-    class = class_of(size);
-    laid = size <= BUFFERS_SMALL
-               ? lay(b, class, buf, BUFFERS_KEPT)
-               : LOCKED(&shared_lock, lay(&shared, class, buf, BUFFERS_SHARED));
-    if (!laid)
-        free(buf);
+        if (!surplus)
+            return;
+        if (surplus == buf)
+            buf = nullptr;
+        free(surplus);
+    }
 }
 
 void
@@ -98,7 +113,7 @@ buffers_free(void *buf)
 void
 buffers_fini(struct buffers *b)
 {
-    for (unsigned class = 0; class < BUFFERS_CLASSES; class ++) {
+    for (unsigned class = 0; class < BUFFERS_CLASSES; class++) {
         void *buf;
 
         while ((buf = take(b, class)))

@@ -12,6 +12,18 @@
 #include "lun/buffers.h"
 #include "lun/lun.h"
 
+static unsigned allocations;
+
+int __real_posix_memalign(void **buf, size_t alignment, size_t size);
+int __wrap_posix_memalign(void **buf, size_t alignment, size_t size);
+
+int
+__wrap_posix_memalign(void **buf, size_t alignment, size_t size)
+{
+    allocations++;
+    return __real_posix_memalign(buf, alignment, size);
+}
+
 static void
 test_buffers_are_aligned(void **state)
 {
@@ -84,6 +96,45 @@ test_buffers_idle_in_a_queue_are_bounded(void **state)
     buffers_fini(&b);
 }
 
+/* Gets eight buffers at once, and puts them back.
+ * returns: how many of them were new */
+static unsigned
+use_eight(struct buffers *b, size_t size)
+{
+    unsigned before = allocations;
+    void *bufs[8];
+
+    for (size_t i = 0; i < 8; i++)
+        bufs[i] = buffers_get(b, size);
+    for (size_t i = 0; i < 8; i++)
+        buffers_put(b, bufs[i], size);
+    return allocations - before;
+}
+
+static void
+test_buffers_of_a_past_job_make_way(void **)
+{
+    struct buffers b = {};
+
+    use_eight(&b, BUFFERS_SHARED / 4);
+    use_eight(&b, 128 << 10);
+    assert_int_equal(use_eight(&b, 128 << 10), 0);
+    use_eight(&b, BUFFERS_SMALL);
+    use_eight(&b, 4096);
+    assert_int_equal(use_eight(&b, 4096), 0);
+    buffers_fini(&b);
+}
+
+static void
+test_buffers_too_large_to_keep_displaces_none(void **)
+{
+    struct buffers b = {};
+
+    use_eight(&b, 128 << 10);
+    buffers_put(&b, buffers_get(&b, BUFFERS_MAX), BUFFERS_MAX);
+    assert_int_equal(use_eight(&b, 128 << 10), 0);
+}
+
 static void
 test_arena_stays_until_its_last_buffer_is_freed(void **state)
 {
@@ -112,6 +163,8 @@ main(void)
         cmocka_unit_test(test_buffers_small_one_stays_with_its_queue),
         cmocka_unit_test(test_buffers_large_one_goes_to_any_queue),
         cmocka_unit_test(test_buffers_idle_in_a_queue_are_bounded),
+        cmocka_unit_test(test_buffers_of_a_past_job_make_way),
+        cmocka_unit_test(test_buffers_too_large_to_keep_displaces_none),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
