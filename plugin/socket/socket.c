@@ -3,12 +3,17 @@
  *
  * A connection whose client has closed it is closed before anything more is
  * read from it.  What is still in its socket may have waited there for a long
- * time, and the VM may run on another host by now. */
+ * time, and the VM may run on another host by now.
+ *
+ * Each turn costs time for each connection that it polls.  So among many
+ * connections, the quiet ones rest in an epoll set, which counts as one.  A busy
+ * one stays out of it, because that would cost a system call for each turn. */
 #include "plugin/socket/socket.h"
 
 #include <errno.h>
 #include <semaphore.h>
 #include <stdlib.h>
+#include <sys/epoll.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -30,6 +35,10 @@
 #define NEGOTIATE_MS    10000     /* for each option of a client */
 #define SEND_BUFFER     (4 << 20) /* the kernel limits it to wmem_max */
 
+static constexpr unsigned POLLED_FEW =
+    8;                                   /* connections; with more, some rest */
+static constexpr unsigned QUIET_MS = 10; /* without input, before one does */
+
 static struct {
     const char *path;
     int listener; /* -1: none */
@@ -38,11 +47,15 @@ static struct {
     atomic_uint nconnections, refused;
     /* the thread's own */
     struct front front;
-    TAILQ_HEAD(, connection) connections;
+    TAILQ_HEAD(, connection) connections, resting;
+    int epoll;          /* of the resting ones; -1: none */
     uint64_t accept_ms; /* do not accept before */
     bool refuses;       /* that was logged */
     uint64_t turn_ms;   /* the next turn is due; 0: at once */
-} s = {.listener = -1, .connections = TAILQ_HEAD_INITIALIZER(s.connections)};
+} s = {.listener = -1,
+       .connections = TAILQ_HEAD_INITIALIZER(s.connections),
+       .resting = TAILQ_HEAD_INITIALIZER(s.resting),
+       .epoll = -1};
 
 /* ---- negotiation --------------------------------------------------------- */
 
@@ -287,11 +300,63 @@ free_finished(void)
     }
 }
 
+/* Only its client can give such a connection work. */
+static bool
+is_quiet(const struct connection *c, uint64_t now_ms)
+{
+    return socket_wants_input(c) && c->allowance.own == 0 &&
+           now_ms >= c->heard_ms + QUIET_MS;
+}
+
+static void
+rest_quiet(void)
+{
+    struct connection *c = TAILQ_FIRST(&s.connections), *next;
+    uint64_t now_ms = clock_ms();
+
+    for (; c; c = next) {
+        struct epoll_event event = {.events = EPOLLIN, .data.ptr = c};
+
+        next = TAILQ_NEXT(c, entry);
+        if (!is_quiet(c, now_ms))
+            continue;
+        c->heard_ms = now_ms; /* a failure is not repeated in each turn */
+        if (s.epoll < 0)
+            s.epoll = epoll_create1(EPOLL_CLOEXEC);
+        if (epoll_ctl(s.epoll, EPOLL_CTL_ADD, c->fd, &event) < 0)
+            continue;
+        TAILQ_REMOVE(&s.connections, c, entry);
+        TAILQ_INSERT_TAIL(&s.resting, c, entry);
+    }
+}
+
+static void
+rouse(struct connection *c)
+{
+    epoll_ctl(s.epoll, EPOLL_CTL_DEL, c->fd, nullptr);
+    TAILQ_REMOVE(&s.resting, c, entry);
+    TAILQ_INSERT_TAIL(&s.connections, c, entry);
+    c->heard_ms = clock_ms();
+}
+
+/* The next poll finds out whether they have sent something, or are gone. */
+static void
+rouse_ready(void)
+{
+    static struct epoll_event events[CONNECTIONS_MAX];
+    int n = epoll_wait(s.epoll, events, CONNECTIONS_MAX, 0);
+
+    for (int i = 0; i < n; i++)
+        rouse(events[i].data.ptr);
+}
+
 static void
 close_all(void)
 {
     struct connection *c;
 
+    while ((c = TAILQ_FIRST(&s.resting)))
+        rouse(c);
     TAILQ_FOREACH(c, &s.connections, entry)
         socket_close(c, NULL);
 }
@@ -327,6 +392,8 @@ receive(struct connection *c)
         if (n <= 0)
             return;
         inbox_filled(&c->inbox, (size_t)n);
+        if (s.nconnections > POLLED_FEW)
+            c->heard_ms = clock_ms();
         parse(c);
         if ((size_t)n < room)
             return;
@@ -346,13 +413,20 @@ turn_by(uint64_t ms)
 static void
 poll_clients(bool serves)
 {
-    static struct pollfd fds[1 + CONNECTIONS_MAX + LOOP_FDS];
+    enum {
+        LISTENER,
+        RESTING,
+        FIRST
+    };
+    static struct pollfd fds[FIRST + CONNECTIONS_MAX + LOOP_FDS];
     bool accepts = s.accept_ms == 0 || clock_ms() >= s.accept_ms;
     struct connection *c;
-    size_t n = 1;
+    size_t n = FIRST;
 
-    fds[0] = (struct pollfd){.fd = serves && accepts ? s.listener : -1,
-                             .events = POLLIN};
+    fds[LISTENER] = (struct pollfd){.fd = serves && accepts ? s.listener : -1,
+                                    .events = POLLIN};
+    fds[RESTING] = (struct pollfd){.fd = TAILQ_EMPTY(&s.resting) ? -1 : s.epoll,
+                                   .events = POLLIN};
     TAILQ_FOREACH(c, &s.connections, entry)
         fds[n++] = (struct pollfd){
             .fd = c->fd,
@@ -361,7 +435,7 @@ poll_clients(bool serves)
     if (!accepts)
         turn_by(s.accept_ms);
     loop_poll(s.front.loop, fds, n, s.turn_ms);
-    n = 1;
+    n = FIRST;
     TAILQ_FOREACH(c, &s.connections, entry) {
         short events = fds[n++].revents;
 
@@ -373,8 +447,10 @@ poll_clients(bool serves)
                  clock_ms() >= c->silent_ms + NEGOTIATE_MS)
             drop_idle(c);
     }
+    if (fds[RESTING].revents)
+        rouse_ready();
     /* A dropped connection is freed at the end of this turn. */
-    if (fds[0].revents &&
+    if (fds[LISTENER].revents &&
         (s.nconnections < CONNECTIONS_MAX || !drop_oldest_idle()))
         accept_one();
 }
@@ -413,6 +489,8 @@ turn(struct front *f, enum front_order order)
     if (order == FRONT_SERVE)
         resume_clients(retry_ms);
     free_finished();
+    if (order == FRONT_SERVE && s.nconnections > POLLED_FEW)
+        rest_quiet();
 }
 
 static void *

@@ -28,6 +28,7 @@ struct connection {
     struct flush_client *client; /* NULL during CONNECTION_OPTIONS */
     struct negotiate negotiate;
     uint64_t silent_ms; /* since when the client owes an option */
+    uint64_t heard_ms;  /* its last input; kept only among many connections */
     uint64_t asked_ms;  /* since when an option waits for the LUN; 0: none */
     struct request_export export;
 

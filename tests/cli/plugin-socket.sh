@@ -53,6 +53,8 @@ client() {
 check "pipelined overlapping writes take effect in order" client pipelined
 check "a client that leaves gets its replies" client leaving
 check "an unread write of a dead client is dropped" client gone
+check "idle connections are served, and a dead one's write is dropped" client resting
+check "they do not slow a busy one" client crowded
 check "damaged requests end only their connection" client garbage
 check "clients with many large requests are all served" client greedy
 check "stalled clients do not starve the others" client stalled

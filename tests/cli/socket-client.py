@@ -15,7 +15,7 @@ import threading
 import time
 
 READ, WRITE, DISC, FLUSH = range(4)
-WRITE_ZEROES = 6
+CACHE, WRITE_ZEROES = 5, 6
 MIB = 1 << 20
 PATH, PID = sys.argv[2], int(sys.argv[3])
 
@@ -87,9 +87,10 @@ def leaving() -> None:
     assert s.recv(1) == b""
 
 
-def gone() -> None:
+def gone(after: float = 0) -> None:
     """A write that is still in the socket of a dead client is not sent."""
     s, other = connect(), connect()
+    time.sleep(after)
     before = read(other, 8192, 512)
     os.kill(PID, signal.SIGSTOP)
     try:
@@ -234,6 +235,40 @@ def paused() -> None:
     new.sendall(struct.pack(">I8sII", 3, b"IHAVEOPT", 1, 0))
     receive(new, 10)
     assert reply(hoarders[0]) == (0, 64 * MIB)
+
+
+def cost_ns(s: socket.socket) -> int:
+    """The plugin's processor time for requests that need no I/O."""
+    clock = ~PID << 3 | 2  # as clock_getcpuclockid(3) makes it
+    before = time.clock_gettime_ns(clock)
+    for _ in range(200):
+        s.sendall(request(CACHE, 0, 512))
+        reply(s)
+    return time.clock_gettime_ns(clock) - before
+
+
+def crowded() -> None:
+    """Idle connections cost a busy one little.  Other load only adds to a figure."""
+    s = connect()
+    alone, beside = [], []
+    for _ in range(5):
+        alone.append(cost_ns(s))
+        others = [connect() for _ in range(240)]
+        beside += [cost_ns(s) for _ in range(3)]
+        for other in others:
+            other.close()
+        read(s, 0, 512)
+    print(f"# {min(beside) / min(alone):.2f} times the processor time")
+    assert min(beside) < 3 * min(alone)
+
+
+def resting() -> None:
+    """A connection that was idle among many is served, or dropped if it is dead."""
+    others = [connect() for _ in range(20)]
+    for s in others * 3:
+        time.sleep(0.005)
+        read(s, 0, 512)
+    gone(after=0.05)
 
 
 def garbage() -> None:
