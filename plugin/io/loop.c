@@ -17,6 +17,7 @@
 
 #include "common/clock.h"
 #include "common/scoped.h"
+#include "plugin/route/peers/lanes.h"
 #include "plugin/route/peers/peers.h"
 #include "plugin/io/failures.h"
 
@@ -29,6 +30,8 @@
 
 /* Larger requests are left to the links' threads, which share the TLS work. */
 #define POLLED_MAX (128u << 10)
+/* So is each large one (lanes.h) that finds this many requests at the peer. */
+static constexpr unsigned POLLED_BUSY = 2;
 
 TAILQ_HEAD(requests, loop_request);
 
@@ -122,6 +125,14 @@ watch_write(struct loop *l)
         l->queued_ms = clock_ms() + QUEUED_LOOK_MS;
 }
 
+static bool
+is_polled(const struct loop *l, const struct lun_command *c)
+{
+    if (l->queue_fd < 0 || c->count > POLLED_MAX)
+        return false;
+    return l->at_peer < POLLED_BUSY || !lanes_is_large(c);
+}
+
 static void
 advance(struct loop *l, struct loop_request *r)
 {
@@ -145,8 +156,7 @@ advance(struct loop *l, struct loop_request *r)
     case ATTEMPT_PEER:
         r->call = (struct link_call){.command = attempt_command(a),
                                      .done = peer_answered};
-        r->call.polled =
-            l->queue_fd >= 0 && r->call.command.count <= POLLED_MAX;
+        r->call.polled = is_polled(l, &r->call.command);
         l->at_peer++;
         l->session = a->rq.route.session;
         session_start(l->session, &r->call);

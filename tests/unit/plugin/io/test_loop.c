@@ -323,6 +323,35 @@ test_loop_flush_does_not_wait_for_those_sent_after_its_answer(void **state)
     assert_int_equal(sent[2].answer, 0);
 }
 
+void __wrap_session_push(struct session *s);
+
+void
+__wrap_session_push(struct session *)
+{
+}
+
+static void
+test_loop_leaves_large_requests_to_the_links_once_it_is_busy(void **)
+{
+    static const uint64_t kib[] = {64, 64, 64, 32};
+    static const bool polled[] = {true, true, false, true};
+    static char data[64 * KiB];
+    struct pollfd fds[LOOP_FDS];
+
+    ROUTES(GATE_PEER);
+    t.peer_is_slow = true;
+    loop_poll(loop, fds, 0, 0);
+    for (size_t i = 0; i < 4; i++) {
+        sent[i].r = (struct loop_request){
+            .request = {.op = LUN_READ, .count = kib[i] * KiB, .data = data},
+            .done = answered};
+        loop_submit(loop, &sent[i].r);
+        assert_int_equal(t.call->polled, polled[i]);
+    }
+    for (size_t i = 0; i < 4; i++)
+        deliver(&sent[i].r.call, 0);
+}
+
 /* The process ends, and its successor answers. */
 static void
 test_loop_sealed_answers_no_error(void **state)
@@ -534,6 +563,7 @@ main(void)
         LOOP(test_loop_flush_waits_for_a_doubt_without_holding_up_others),
         LOOP(test_loop_sealed_answers_no_error),
         LOOP(test_loop_request_may_be_submitted_from_its_answer),
+        LOOP(test_loop_leaves_large_requests_to_the_links_once_it_is_busy),
         LOOP(test_loop_nobody_is_lost_while_routes_change),
         LOOP(test_loop_write_refused_by_a_full_device_ends_with_its_client),
         cmocka_unit_test_setup_teardown(
