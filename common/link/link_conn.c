@@ -569,8 +569,10 @@ link_conn_pump(struct link *k)
     if ((k->revents & POLLERR) && k->status.state != LINK_CONNECTING)
         note_socket_error(k);
     direction = nbd_aio_get_direction(k->nbd);
-    if ((direction & LIBNBD_AIO_DIRECTION_READ) &&
-        (ended || (k->revents & POLLIN)))
+    if (k->status.state == LINK_LIVE && !ended && direction != 0)
+        r = link_transfer(k, (short)(k->revents & link_conn_events(direction)));
+    else if ((direction & LIBNBD_AIO_DIRECTION_READ) &&
+             (ended || (k->revents & POLLIN)))
         r = nbd_aio_notify_read(k->nbd);
     else if ((direction & LIBNBD_AIO_DIRECTION_WRITE) &&
              (ended || (k->revents & POLLOUT)))

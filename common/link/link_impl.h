@@ -190,6 +190,13 @@ bool link_conn_woken(struct link *k, const struct pollfd fds[LINK_FDS]);
 /* link_conn_pump - let libnbd act on what poll found. */
 void link_conn_pump(struct link *k);
 
+/* link_transfer - the same on a LIVE link, for whoever leads.  libnbd acts until
+ * the socket would block, or for a limited number of TLS records.
+ *
+ * revents: POLLIN, POLLOUT or both
+ * errors:  -1, and libnbd's error */
+int link_transfer(struct link *k, short revents);
+
 /* link_conn_ended - has libnbd done with the connection and its commands? */
 bool link_conn_ended(struct link *k);
 

@@ -20,6 +20,9 @@
 #include "common/point.h"
 #include "common/link/link_impl.h"
 
+/* 512 KiB at most; the leader's other work waits for them. */
+static constexpr unsigned TURN_RECORDS = 32;
+
 /* Whoever is the last to use w says that it has ended. */
 static void
 tell(struct link_wait *w, int error, bool sent)
@@ -143,11 +146,15 @@ issue(struct link *k, struct link_wait *w)
 
 /* See link_conn_poll. */
 static void
-wake_if_needed(struct link *k)
+wake_if_needed(struct link *k, bool polled)
 {
     unsigned direction = nbd_aio_get_direction(k->nbd);
 
     if (direction == LIBNBD_AIO_DIRECTION_READ)
+        return;
+    /* The caller will lead, and any leader begins by reading the direction. */
+    if (direction != 0 && polled &&
+        LOCKED(&k->lock, k->leader == LINK_LED_BY_NOBODY))
         return;
     if (direction == 0 || !(atomic_load(&k->watching) & POLLOUT))
         link_wake_leader(k);
@@ -169,6 +176,45 @@ batch_locked(struct link *k, const struct link_wait *w)
     if (k->batching || w->call->command.op == LUN_WRITE)
         cork_locked(k, 1);
     k->batching = true;
+}
+
+/* What the socket is ready for now, if libnbd has work for it.  The connection's
+ * end is left to the leader's own poll. */
+static short
+ready_now(struct link *k)
+{
+    struct pollfd fd = {
+        .fd = k->fd, .events = link_conn_events(nbd_aio_get_direction(k->nbd))};
+
+    if (atomic_load(&k->unanswered) == 0 || poll(&fd, 1, 0) <= 0)
+        return 0;
+    return fd.revents & ~(POLLIN | POLLOUT) ? 0 : fd.revents;
+}
+
+/* libnbd returns after each TLS record.  It must not be told of data that has not
+ * come: it would then hold new commands back until some does. */
+int
+link_transfer(struct link *k, short revents)
+{
+    bool corked = false;
+    int r = 0;
+
+    for (unsigned records = 1; revents; records++) {
+        if (revents & POLLIN) {
+            r = nbd_aio_notify_read(k->nbd);
+        } else {
+            if (!corked)
+                LOCKED(&k->lock, cork_locked(k, 1));
+            corked = true;
+            r = nbd_aio_notify_write(k->nbd);
+        }
+        if (r == -1 || records == TURN_RECORDS)
+            break;
+        revents = ready_now(k);
+    }
+    if (corked) /* link_push ends a batch */
+        LOCKED(&k->lock, cork_locked(k, k->batching));
+    return r;
 }
 
 bool
@@ -215,6 +261,7 @@ void
 link_start(struct link *k, struct link_call *call)
 {
     struct link_wait *w = calloc(1, sizeof *w);
+    const bool polled = call->polled;
     int64_t cookie;
 
     if (!w) {
@@ -232,7 +279,7 @@ link_start(struct link *k, struct link_call *call)
         tell(w, not_taken(k), false);
         return;
     }
-    wake_if_needed(k);
+    wake_if_needed(k, polled);
     if (atomic_exchange(&w->issued, true)) { /* it has ended already */
         nbd_aio_command_completed(k->nbd, (uint64_t)cookie);
         tell(w, -w->error, true);

@@ -61,10 +61,8 @@ act(struct link *k, const struct pollfd fds[LINK_FDS])
         eventfd_read(k->lead_fd, &dummy);
     if (fds[0].revents & ~(POLLIN | POLLOUT))
         return false;
-    if (fds[0].revents & POLLIN)
-        r = nbd_aio_notify_read(k->nbd);
-    else if (fds[0].revents & POLLOUT)
-        r = nbd_aio_notify_write(k->nbd);
+    if (fds[0].revents)
+        r = link_transfer(k, fds[0].revents);
     if (r == -1)
         link_conn_note_reason(k);
     return r == 0 && nbd_aio_get_direction(k->nbd) != 0;
