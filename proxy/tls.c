@@ -22,9 +22,6 @@
 #include "common/link/certs.h"
 #include "common/scoped.h"
 
-/* Enough for one 128 KiB write with its records' heads: one read() for it. */
-#define READ_BUFFER (144 * 1024)
-
 struct stamps {
     struct stamp ca, cert, key, crl;
 };
@@ -144,8 +141,6 @@ set_rules(SSL_CTX *ctx)
     SSL_CTX_set_max_early_data(ctx, 0);
     SSL_CTX_set_mode(ctx, SSL_MODE_ENABLE_PARTIAL_WRITE |
                               SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
-    SSL_CTX_set_read_ahead(ctx, 1);
-    SSL_CTX_set_default_read_buffer_len(ctx, READ_BUFFER);
 }
 
 static SSL_CTX *

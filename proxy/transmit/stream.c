@@ -21,6 +21,9 @@
 /* Some eight records; one of them is at most 16 KiB and 256 bytes. */
 #define GATHER_SIZE (136 * 1024)
 
+/* Enough for one 128 KiB write with its records' heads: one read() for it. */
+static constexpr int READ_BUFFER = 144 * 1024;
+
 /* RFC 8446, 5.5: AES-GCM is safe for some 24 million records under one key.
  * GnuTLS, with which plugins speak, renews its own in time. */
 #define KEY_RECORDS (1u << 23)
@@ -135,6 +138,24 @@ gather_new(struct stream *s)
     return bio;
 }
 
+/* OpenSSL's own read-ahead moves all unread bytes to the front of its buffer, for
+ * each record: ssl3_read_n(), and tls_default_read_n() since 3.2. */
+static bool
+read_through_buffer(struct stream *s)
+{
+    BIO *buffer = BIO_new(BIO_f_buffer());
+    BIO *source = BIO_new_socket(s->fd, BIO_NOCLOSE);
+
+    if (buffer && source &&
+        BIO_set_read_buffer_size(buffer, READ_BUFFER) == 1) {
+        SSL_set0_rbio(s->ssl, BIO_push(buffer, source));
+        return true;
+    }
+    BIO_free(buffer);
+    BIO_free(source);
+    return false;
+}
+
 int
 stream_secure(struct stream *s, SSL_CTX *ctx)
 {
@@ -144,7 +165,7 @@ stream_secure(struct stream *s, SSL_CTX *ctx)
     s->ssl = SSL_new(ctx);
     s->gather = malloc(GATHER_SIZE);
     bio = gather_new(s);
-    if (!s->ssl || !s->gather || !bio || SSL_set_rfd(s->ssl, s->fd) != 1) {
+    if (!s->ssl || !s->gather || !bio || !read_through_buffer(s)) {
         BIO_free(bio);
         return -ENOMEM;
     }
@@ -312,7 +333,8 @@ stream_flush(struct stream *s)
 bool
 stream_pending(struct stream *s)
 {
-    return s->ssl && SSL_has_pending(s->ssl);
+    return s->ssl &&
+           (SSL_has_pending(s->ssl) || BIO_pending(SSL_get_rbio(s->ssl)) > 0);
 }
 
 void

@@ -202,6 +202,25 @@ test_stream_parts_arrive_whole_through_a_full_socket(void **state)
     assert_memory_equal(in, out, sizeof out);
 }
 
+static void
+test_stream_records_that_left_the_socket_are_pending(void **)
+{
+    struct pollfd fd = {.fd = t.server.fd, .events = POLLIN};
+    char got[8];
+
+    assert_int_equal(SSL_write(t.client, "one", 3), 3);
+    assert_int_equal(SSL_write(t.client, "four", 4), 4);
+    assert_int_equal(stream_read(&t.server, got, sizeof got), 3);
+    assert_int_equal(poll(&fd, 1, 0), 0);
+    assert_true(stream_pending(&t.server));
+    assert_int_equal(stream_read(&t.server, got, sizeof got), 4);
+    assert_false(stream_pending(&t.server));
+    assert_int_equal(stream_read(&t.server, got, sizeof got), -EAGAIN);
+    shutdown(t.fd, SHUT_WR);
+    assert_int_equal(stream_read(&t.server, got, sizeof got), -ECONNRESET);
+    assert_string_equal(t.server.error, "closed without a TLS shutdown");
+}
+
 int
 main(void)
 {
@@ -212,6 +231,9 @@ main(void)
             test_stream_key_update_waits_for_a_full_socket, setup, teardown),
         cmocka_unit_test_setup_teardown(
             test_stream_parts_arrive_whole_through_a_full_socket, setup,
+            teardown),
+        cmocka_unit_test_setup_teardown(
+            test_stream_records_that_left_the_socket_are_pending, setup,
             teardown),
     };
 
