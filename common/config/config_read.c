@@ -131,7 +131,7 @@ static const struct config_key lun_keys[] = {
 
 static const struct config_lun lun_defaults = {
     .fence = CONFIG_FENCE_PR,
-    .driver = CONFIG_DRIVER_NBD,
+    .driver = CONFIG_DRIVER_AUTO,
     .timers =
         {
             .probe_interval = TIMERS_PROBE_INTERVAL_MS,

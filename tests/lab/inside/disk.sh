@@ -21,9 +21,7 @@ device_is() {
 
 # device_start NAME SOCKET - nobody waits for it.
 device_start() {
-    local driver=()
-    [[ $LAB_DRIVER == nbd ]] || driver=(--driver "$LAB_DRIVER")
-    lab_start "device-$1" a "$DEVICE_PROGRAM" "${driver[@]}" --socket "$2" "$1"
+    lab_start "device-$1" a "$DEVICE_PROGRAM" --driver "$LAB_DRIVER" --socket "$2" "$1"
 }
 
 # device_up - udev obeys Debian's rules for disks, and ours.

@@ -46,8 +46,8 @@ load_modules nbd
 cp /lab/udev/*.rules /lib/udev/rules.d/ && udevadm control --reload
 kernel_is_at_least 6.16 && best=ublk || best=nbd
 
-configured ""
-check "without the key the driver is nbd" within 20000 serves_by nbd
+configured "driver = nbd"
+check "driver = nbd selects nbd" within 20000 serves_by nbd
 exec 7<>"$DEVICE"
 nbd-client -d /dev/nbd0 >/dev/null 2>&1
 check "a script that disconnects /dev/nbd0 does no harm" writes
@@ -58,8 +58,16 @@ check "it comes back when its user has closed it" within 20000 serves_by nbd
 stop_device
 check "a removed device has no record" test ! -e "$RECORD"
 
-configured "driver = auto"
-check "driver = auto selects $best" within 20000 serves_by "$best"
+configured "driver = nbd"
+within 20000 serves_by nbd || lab_failed "no device"
+lab_kill device-vmstore KILL
+rm "$RECORD"
+configured ""
+check "an existing device keeps its driver" within 20000 serves_by nbd
+stop_device
+
+configured ""
+check "the default selects $best" within 20000 serves_by "$best"
 stop_device
 [[ -e /dev/ublk-control ]] || { lab_end; exit; }
 

@@ -27,7 +27,7 @@ test_config_short_file_has_the_defaults(void **state)
     assert_true(l->path_fence);
     assert_int_equal(l->timers.quiesce_time, TIMERS_QUIESCE_TIME_MS);
     assert_int_equal(l->reserve, CONFIG_RESERVE_AUTO);
-    assert_int_equal(l->driver, CONFIG_DRIVER_NBD);
+    assert_int_equal(l->driver, CONFIG_DRIVER_AUTO);
     assert_false(l->readonly);
     assert_null(l->wwid);
     assert_null(l->initiator);
@@ -73,7 +73,7 @@ test_config_lun_takes_every_key(void **state)
         load(HEAD "[lun vm-1.x_y]\n"
                   "device = iscsi://10.0.0.9:3260,10.0.1.9/iqn.2001-04.x:y/1\n"
                   "wwid = naa.6001405\nfence = drain\nreadonly = yes\n"
-                  "driver = Auto\nreserve = Manual\n"
+                  "driver = Nbd\nreserve = Manual\n"
                   "hosts = b\nchap_user = u\nchap_secret_file = $/key\n"
                   "initiator = iqn.2001-04.com.example:me\n"
                   "probe_interval = 100ms\nprobe_timeout = 300ms\n"
@@ -92,7 +92,7 @@ test_config_lun_takes_every_key(void **state)
     l = config_lun(c, "vm-1.x_y");
     assert_int_equal(l->fence, CONFIG_FENCE_DRAIN);
     assert_int_equal(l->reserve, CONFIG_RESERVE_MANUAL);
-    assert_int_equal(l->driver, CONFIG_DRIVER_AUTO);
+    assert_int_equal(l->driver, CONFIG_DRIVER_NBD);
     assert_true(l->readonly);
     assert_string_equal(l->wwid, "naa.6001405");
     assert_string_equal(l->chap_user, "u");
