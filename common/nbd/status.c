@@ -29,11 +29,23 @@ find(void *opaque)
     return NULL;
 }
 
+static bool
+reply_now(struct status_queue *q)
+{
+    const struct nbd_request *r = STAILQ_FIRST(&q->asked)->r;
+    struct lun_extent extent;
+
+    if (q->find_now(q->opaque, r->offset, r->count, &extent, 1) <= 0)
+        return false;
+    reply(q, &extent, 1);
+    return true;
+}
+
 static void
 start_first(struct status_queue *q)
 {
     q->found = false;
-    if (STAILQ_EMPTY(&q->asked))
+    if (STAILQ_EMPTY(&q->asked) || reply_now(q))
         return;
     q->has_thread = thread_start(&q->thread, find, q) == 0;
     if (!q->has_thread)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* The block status requests of one NBD connection.  Asking a LUN blocks, so a
- * thread does it, for one request after the other. */
+/* The block status requests of one NBD connection.  Where a LUN must be asked, which
+ * blocks, a thread does it, for one request after the other. */
 #ifndef DETOUR_COMMON_NBD_STATUS_H
 #define DETOUR_COMMON_NBD_STATUS_H
 
@@ -15,6 +15,9 @@ struct status_queue {
     /* As lun_extents.  If it finds none, the range counts as allocated. */
     int (*find)(void *opaque, uint64_t offset, uint64_t count,
                 struct lun_extent *extents, size_t max);
+    /* The same without blocking, tried first.  If it finds none, find is called. */
+    int (*find_now)(void *opaque, uint64_t offset, uint64_t count,
+                    struct lun_extent *extents, size_t max);
     void (*wake)(void *opaque); /* status_take has a reply; from any thread */
     void *opaque;
 

@@ -391,6 +391,8 @@ extents(void *b, uint64_t offset, uint64_t count, struct lun_extent *out,
     uint32_t block_size;
     int r;
 
+    if (deadline_ms == 0)
+        return -EAGAIN;
     pthread_mutex_lock(&l->lock);
     knows = l->info.provisioned && l->info.reads_zeroes;
     block_size = l->info.block_size;

@@ -235,6 +235,17 @@ find_extents(void *opaque, uint64_t offset, uint64_t count,
                : request_extents(c->front->router, offset, count, extents, max);
 }
 
+/* A kernel device reports no holes, so its peers need not be asked either. */
+static int
+find_extents_now(void *opaque, uint64_t offset, uint64_t count,
+                 struct lun_extent *extents, size_t max)
+{
+    const struct connection *c = opaque;
+
+    return lun_extents(router_own_lun(c->front->router), offset, count, extents,
+                       max, 0);
+}
+
 static void
 wake(void *opaque)
 {
@@ -246,8 +257,10 @@ wake(void *opaque)
 void
 socket_init(struct connection *c)
 {
-    c->statuses =
-        (struct status_queue){.find = find_extents, .wake = wake, .opaque = c};
+    c->statuses = (struct status_queue){.find = find_extents,
+                                        .find_now = find_extents_now,
+                                        .wake = wake,
+                                        .opaque = c};
     STAILQ_INIT(&c->statuses.asked);
     c->allowance.pool = &pool;
     STAILQ_INIT(&c->replies);

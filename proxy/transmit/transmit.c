@@ -75,6 +75,15 @@ find_extents(void *opaque, uint64_t offset, uint64_t count,
                        clock_ms() + t->opt->status_ms);
 }
 
+static int
+find_extents_now(void *opaque, uint64_t offset, uint64_t count,
+                 struct lun_extent *extents, size_t max)
+{
+    const struct transmit *t = opaque;
+
+    return lun_extents(t->opt->lun, offset, count, extents, max, 0);
+}
+
 static void
 wake(void *opaque)
 {
@@ -267,8 +276,10 @@ init(struct transmit *t, const struct transmit_options *opt)
 {
     t->opt = opt;
     flushes_join(lun_flushes(opt->lun), opt->client);
-    t->statuses =
-        (struct status_queue){.find = find_extents, .wake = wake, .opaque = t};
+    t->statuses = (struct status_queue){.find = find_extents,
+                                        .find_now = find_extents_now,
+                                        .wake = wake,
+                                        .opaque = t};
     TAILQ_INIT(&t->at_lun);
     STAILQ_INIT(&t->statuses.asked);
     STAILQ_INIT(&t->outbox);

@@ -90,6 +90,10 @@ block_extents(void *opaque, uint64_t offset, uint64_t count,
         extents[0] = (struct lun_extent){count, false};
         return 1;
     }
+    if (deadline_ms == 0) {
+        device_put(args.device);
+        return -EAGAIN;
+    }
     err = job_run(b->jobs, &j, deadline_ms);
     if (err)
         return err;

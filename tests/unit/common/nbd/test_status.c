@@ -30,6 +30,17 @@ find(void *opaque, uint64_t offset, uint64_t count, struct lun_extent *extents,
     return offset == 512 ? -ETIMEDOUT : 1;
 }
 
+static constexpr uint64_t KNOWN =
+    1 << 20; /* from here on, nobody need be asked */
+
+static int
+find_now(void *, uint64_t offset, uint64_t count, struct lun_extent *extents,
+         size_t)
+{
+    extents[0] = (struct lun_extent){.count = count};
+    return offset >= KNOWN ? 1 : -EAGAIN;
+}
+
 static void
 wake(void *opaque)
 {
@@ -50,7 +61,8 @@ ask_all(void **state)
     asked = 0;
     sem_init(&may_answer, 0, 0);
     sem_init(&woken, 0, 0);
-    queue = (struct status_queue){.find = find, .wake = wake};
+    queue =
+        (struct status_queue){.find = find, .find_now = find_now, .wake = wake};
     STAILQ_INIT(&queue.asked);
     for (size_t i = 0; i < JOBS; i++) {
         requests[i] = (struct nbd_request){.offset = i * 512, .count = 512};
@@ -88,6 +100,21 @@ test_status_wait_starts_no_further_job(void **state)
     assert_int_equal(asked, 1);
 }
 
+static void
+test_status_that_is_known_needs_no_thread(void **)
+{
+    const struct nbd_request r = {.offset = KNOWN, .count = 512};
+    struct reply job = {.r = &r, .data = replies[0]};
+
+    queue = (struct status_queue){.find_now = find_now, .wake = wake};
+    STAILQ_INIT(&queue.asked);
+    status_ask(&queue, &job);
+    assert_false(queue.has_thread);
+    assert_ptr_equal(status_take(&queue), &job);
+    assert_int_equal(nbd_get32(replies[0] + 24), 512);
+    assert_int_equal(nbd_get32(replies[0] + 28), 0);
+}
+
 int
 main(void)
 {
@@ -96,6 +123,7 @@ main(void)
             test_status_replies_in_order_and_calls_the_unknown_allocated,
             ask_all),
         cmocka_unit_test_setup(test_status_wait_starts_no_further_job, ask_all),
+        cmocka_unit_test(test_status_that_is_known_needs_no_thread),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

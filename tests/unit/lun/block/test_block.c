@@ -658,6 +658,7 @@ test_extents_tell_holes_from_data(void **state)
     assert_int_equal(lun_extents(l, 98304, 65536, e, 1, soon()), 1);
     assert_int_equal(e[0].count, 32768);
     assert_false(e[0].hole);
+    assert_int_equal(lun_extents(l, 0, MIB, e, 8, 0), -EAGAIN);
     assert_int_equal(lun_extents(l, 1, 4096, e, 8, soon()), -EINVAL);
     assert_int_equal(lun_extents(l, MIB, 4096, e, 8, soon()), -EINVAL);
     lun_queue_destroy(q);

@@ -221,7 +221,8 @@ __wrap_lun_extents(struct lun *l, uint64_t offset, uint64_t count,
     (void)l;
     (void)offset;
     (void)max;
-    (void)deadline_ms;
+    if (deadline_ms == 0)
+        return -EAGAIN;
     extents[0] = (struct lun_extent){.count = 512, .hole = true};
     extents[1] = (struct lun_extent){.count = count};
     return 2;
