@@ -59,13 +59,15 @@ has_waited_too_long(const struct loss *l, const struct loss_sample *s,
            now_ms >= s->oldest_ms + l->io_timeout_ms;
 }
 
-/* Behind a backlog the reads wait too, which a failover does end. */
+/* Behind a backlog the reads wait too, which a failover does end.  A write that was
+ * slow itself may have been sent before this one. */
 static bool
 only_writes_hang(const struct loss *l, const struct loss_sample *s)
 {
     bool reads_wait = s->op == LUN_READ || l->read_was_late || s->backlog;
+    const struct lun_writes *w = &s->life.writes;
     bool later_write_completed =
-        s->life.writes.done_ms > s->oldest_ms + LATER_MS;
+        MIN(w->done_ms, w->prompt_ms) > s->oldest_ms + LATER_MS;
 
     return !reads_wait && !later_write_completed;
 }

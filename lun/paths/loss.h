@@ -42,7 +42,7 @@ struct loss {
     bool overtaken; /* each path has completed a later command, unexplained */
     bool doubtful;  /* it is overtaken, and has waited for LUN_PROMPT_MS */
     bool lost;
-    /* It is a lost write, no write has completed since, and no read was late.
+    /* It is a lost write, no write has been prompt since, and no read was late.
      * The array may be holding the writes of all hosts. */
     bool only_writes;
 

@@ -63,8 +63,7 @@ check "a host that stops responding after another one waits only for a limited t
 check "idle NVMe namespaces do not make silent paths look full" \
     holds 'failovers == 1 && wait < 2.2' transport=nvme idle_luns=7 hosts=2 seeds=6 think_ms=20 depth=32 bulk=no \
     failback_s=1 story=stall:1+6
-# A slow write of the peer's own VM can cause a failover, so that VM is stopped.
 check "writes that wait for a peer's slow direct flush are not lost" \
     holds 'failovers == 1 && fences == 0' hosts=2 bulk=no slow_ms=9000 failback_s=1 \
-    story='cache+60 rescan:1@1 stop-plugin:2@2+50 redirect:1@3+45 heavy@5+15'
+    story='cache+60 rescan:1@1 redirect:1@3+45 heavy@5+15'
 tap_end

@@ -19,6 +19,7 @@ struct scene {
     struct loss_sample sample;
     unsigned silent_ms, full_ms, backlog_ms, slow_work_ms, writes_ms;
     unsigned io_timeout_ms;
+    bool slow_writes;
 };
 
 static struct loss loss;
@@ -40,6 +41,8 @@ play(struct scene c)
             s.life.crowded_ms = now_ms;
         if (ms < c.writes_ms)
             s.life.writes.done_ms = now_ms;
+        if (ms < c.writes_ms && !c.slow_writes)
+            s.life.writes.prompt_ms = now_ms;
         s.backlog = ms < c.backlog_ms;
         s.slow_work = ms < c.slow_work_ms;
         loss_step(&loss, &s, now_ms);
@@ -105,6 +108,14 @@ test_a_later_write_or_a_late_read_shows_that_not_only_writes_hang(void **state)
 }
 
 static void
+test_a_slow_write_does_not_show_that([[maybe_unused]] void **state)
+{
+    play((struct scene){
+        .sample.op = LUN_WRITE, .writes_ms = NEVER, .slow_writes = true});
+    assert_true(loss.only_writes);
+}
+
+static void
 test_zeroes_get_longer_and_a_flush_is_never_lost(void **state)
 {
     (void)state;
@@ -136,6 +147,7 @@ main(void)
             test_a_full_queue_explains_a_write_only_while_it_moves),
         cmocka_unit_test(
             test_a_later_write_or_a_late_read_shows_that_not_only_writes_hang),
+        cmocka_unit_test(test_a_slow_write_does_not_show_that),
         cmocka_unit_test(test_zeroes_get_longer_and_a_flush_is_never_lost),
         cmocka_unit_test(test_the_next_request_of_a_queue_starts_from_zero),
     };
