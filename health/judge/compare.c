@@ -9,6 +9,9 @@
 /* A peer whose commands take so long is not prompt. */
 #define PEER_LATE_MS 200
 
+/* A fence removes the keys first, and resets the LUN within this time. */
+static constexpr unsigned RESET_FOLLOWS_MS = 3000;
+
 #define OWN_PARTS                                                              \
     "its cables, optics and switch ports, the SAN's MTU, iscsid, multipathd "  \
     "and its own load"
@@ -104,14 +107,15 @@ price_of_redirect(const json_t *plugin)
     return "";
 }
 
-/* A fence drops only the commands that were sent before it. */
+/* A fence drops only the commands that were sent before its end. */
 static bool
 follows_a_fence(const json_t *plugin)
 {
     double age_s = field_number(judge_verdict(plugin), "peer_fence_age_s", -1);
     double stall_ms = judge_stall_ms(plugin);
 
-    return age_s >= 0 && (stall_ms < STALL_WARN_MS || stall_ms >= age_s * 1000);
+    return age_s >= 0 && (stall_ms < STALL_WARN_MS ||
+                          stall_ms + RESET_FOLLOWS_MS >= age_s * 1000);
 }
 
 const char *

@@ -114,30 +114,30 @@ spared_wait(const struct route *t, const struct lun_status *st)
 }
 
 static json_t *
-report_wait(struct router *r, const struct route *t)
+report_wait(struct router *r, const struct route *t,
+            const struct lun_status *st)
 {
     enum wait_reason why = r->wait;
     const struct wait_row *w = &wait_table[why];
-    struct lun_status st;
     json_t *wait;
 
     if (why == WAIT_NONE)
         return json_null();
-    lun_get_status(r->lun, &st);
     wait = json_pack(
         "{ss ss ss sb sb so}", "name", w->name, "for", w->what, "until",
         w->until, "safety", w->kind == WAIT_SAFETY, "spares_others",
         r->spares_others || why == WAIT_DROPPED, "detail",
-        st.key_path[0] && route_holds(t->phase)
-            ? json_sprintf("the registration waits on path %s", st.key_path)
+        st->key_path[0] && route_holds(t->phase)
+            ? json_sprintf("the registration waits on path %s", st->key_path)
             : reason(r, t->failure));
     if (why == WAIT_MULTIPATH && r->spares_others)
-        json_object_update_new(wait, spared_wait(t, &st));
+        json_object_update_new(wait, spared_wait(t, st));
     return wait;
 }
 
 static json_t *
-report_route(struct router *r, const struct route *t)
+report_route(struct router *r, const struct route *t,
+             const struct lun_status *st)
 {
     json_t *peer = t->peer == ROUTE_SELF
                        ? json_null()
@@ -154,7 +154,7 @@ report_route(struct router *r, const struct route *t)
         "changes", (json_int_t)t->changes, "entered", entered(t),
         "redirected_s", redirected_s(t), "hold_down_s",
         (double)route_hold_down_ms(t, &r->route_opt) / 1000, "save_error",
-        save_error(r), "unfenced", unfenced(r), "wait", report_wait(r, t),
+        save_error(r), "unfenced", unfenced(r), "wait", report_wait(r, t, st),
         "local_protected", LOCKED(&r->lock, r->protection.avoids_local));
 }
 
@@ -177,10 +177,10 @@ router_status(struct router *r)
         "host", r->opt.cfg->self->name, "lun", r->opt.lun->name, "client",
         r->opt.client, "uptime_s",
         (double)(clock_real_ms() - r->started_ms) / 1000, "route",
-        report_route(r, &t), "queue", "held", (json_int_t)g.held, "oldest_ms",
-        (json_int_t)g.oldest_ms, "oldest_held_ms", (json_int_t)g.oldest_held_ms,
-        "inflight", (json_int_t)g.inside, "oldest_inflight_ms",
-        (json_int_t)g.stalled_ms, "stall_ms",
+        report_route(r, &t, &m.lun), "queue", "held", (json_int_t)g.held,
+        "oldest_ms", (json_int_t)g.oldest_ms, "oldest_held_ms",
+        (json_int_t)g.oldest_held_ms, "inflight", (json_int_t)g.inside,
+        "oldest_inflight_ms", (json_int_t)g.stalled_ms, "stall_ms",
         (json_int_t)incident_stall_ms(g.no_progress_ms), "longest_stall_ms",
         (json_int_t)g.longest_wait_ms, "answered", (json_int_t)g.answered,
         "orphans", (json_int_t)g.orphans, "given_up", g.dirty, "latency",

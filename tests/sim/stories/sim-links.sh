@@ -49,9 +49,9 @@ never_says() {
     local said
     said=$("$SIM" trace=2 "seed=${SIM_SEED:-1}" seeds=2 "${@:2}") && grep -q ' ctl ' <<<"$said" && ! grep -E "$1" <<<"$said"
 }
-# In about one seed of 20, a host has not seen the fence when its status is read.
-SIM_SEED=${SIM_SEED:-3} check "hosts whose commands a fence has dropped blame no path of their own" \
-    never_says ' h[23] ctl .*(time out on path|fail path sd|optics|detourctl redirect)' "${resets_drop[@]}" think_ms=50 story=unplug:1+20
+check "hosts whose commands a fence has dropped blame no path of their own" \
+    never_says ' h[23] ctl .*(time out on path|fail path sd|optics|detourctl redirect)' "${resets_drop[@]}" think_ms=50 \
+    pr_ms=100 story=unplug:1+20
 check "a path that does lose commands is named, also after its host's fence" \
     grep -q ' h1 .*time out on path' <("$SIM" trace=2 "seed=${SIM_SEED:-1}" "${site[@]}" initiator=fc story=lose:1/0+70)
 check "hosts whose commands a fence has dropped do not fail over in turn" \

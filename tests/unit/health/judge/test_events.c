@@ -193,6 +193,8 @@ test_a_stall_that_a_fence_explains_blames_no_link(void **state)
     (void)state;
     plugin_says("vm1", FENCED("5.5"));
     expect("hung", "Another host was fenced");
+    plugin_says("vm1", FENCED("7")); /* between its PREEMPT and its reset */
+    expect("hung", "Another host was fenced");
     plugin_says("vm1", FENCED("20")); /* before the request was sent */
     expect("hung", "The peers are prompt");
 }
