@@ -135,8 +135,10 @@ write_host_head(FILE *f, const json_t *cluster, const json_t *column)
         markup(f, "<br><small class=\"text\">carrying the I/O of %s</small>",
                carried);
     if (single && !field_true(host, "answers")) {
-        markup(f, "<br><small class=\"text\">last response ");
-        tell(f, host, field_has(host, "age_s") ? "{age_s} ago" : "never");
+        markup(f, "<br><small class=\"text\">");
+        tell(f, host,
+             field_has(host, "age_s") ? "last response {age_s} ago"
+                                      : "no response yet");
         because(f, host, "error");
         markup(f, "</small>");
     }
