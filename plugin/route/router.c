@@ -285,6 +285,7 @@ note_wait(struct router *r, const struct route_view *view)
     route_spend(&r->route, &s);
     r->wait = route_wait(&r->route, &s);
     r->spares_others = route_spares_others(&r->route, &s);
+    r->move.may_postpone = route_may_postpone_failback(&r->route, &s);
     if (before != WAIT_NONE)
         incident_note_wait(wait_table[before].name, s.now_ms - r->wait_ms);
     if (r->wait != before)

@@ -92,6 +92,7 @@ struct move {
     bool fences_us;        /* that peer was asked to fence this host */
     bool renumbered;       /* it knew a higher generation, once */
     bool sent;             /* this step's errand is */
+    bool may_postpone;     /* route_may_postpone_failback */
     uint64_t drain_ms;     /* what is under way may take so long; 0: not yet */
     uint64_t latency_ms;   /* the drain's highest; the gate's can expire */
     uint64_t stalled_ms;   /* when it last saw gate_writes_stall; 0: never */

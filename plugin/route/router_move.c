@@ -568,6 +568,15 @@ may_still_drain(struct router *r)
            !is_lost(r) && !(r->session && session_is_silent(r->session));
 }
 
+/* Is the move worth less than the fence that abandoned requests would cost? */
+static bool
+may_give_up(struct router *r)
+{
+    if (r->session)
+        return r->move.may_postpone && !session_is_silent(r->session);
+    return r->drill.moving && !is_lost(r);
+}
+
 /* Nothing in flight is abandoned for a peer that cannot be recorded.  The gate
  * stays open meanwhile, because Linux may recover before a hung disk does. */
 static bool
@@ -597,8 +606,11 @@ leave(struct router *r, struct news *n)
         gate_hold(&r->gate);
         if (!gate_drain(&r->gate, 0) && may_still_drain(r))
             return false;
-        if (r->drill.moving && !is_lost(r) && gate_resume(&r->gate)) {
+        if (may_give_up(r) && gate_resume(&r->gate)) {
             stop_asking(r);
+            if (home)
+                return failed(n, ROUTE_EV_HOME_FAILED,
+                              "a slow request has postponed the failback");
             return failed(n, ROUTE_EV_REFUSED,
                           "requests in flight did not complete in time");
         }

@@ -162,6 +162,7 @@ go_home(struct route *r, const struct scene *s, const char *why)
     r->tried_home = true;
     r->starting = false;
     r->quiet = r->phase == ROUTE_REDIRECTED;
+    r->unhurried = false;
     /* To our own paths from our own paths: they work again, so that what is
      * still under way there may finish. */
     if (r->served_by == ROUTE_SELF)
@@ -452,15 +453,27 @@ awaits_busy_peer(const struct route *r, const struct scene *s)
            s->now_ms < r->fault.noticed_ms + CHASE_MOST_MS;
 }
 
+static bool
+peer_may_complete(const struct route *r, const struct scene *s)
+{
+    bool peer_works = r->fault.kind == FAULT_NONE || route_is_busy(r, s);
+
+    return peer_works && s->view->oldest_ms < CHASE_LINUX_MS;
+}
+
 /* A failback would abandon the request that hangs, and fence the peer. */
 static bool
 awaits_hung_request(const struct route *r, const struct scene *s)
 {
-    bool peer_works = r->fault.kind == FAULT_NONE || route_is_busy(r, s);
-
     return s->view->hung &&
-           ((peer_works && s->view->oldest_ms < CHASE_LINUX_MS) ||
-            route_wait_for_peer(r, s));
+           (peer_may_complete(r, s) || route_wait_for_peer(r, s));
+}
+
+bool
+route_may_postpone_failback(const struct route *r, const struct scene *s)
+{
+    return r->phase == ROUTE_RETURNING && r->unhurried &&
+           !s->view->peers[r->served_by].stalled && peer_may_complete(r, s);
 }
 
 static bool
@@ -508,17 +521,26 @@ step_local(struct route *r, const struct scene *s)
 }
 
 static enum route_do
+fail_back_unhurried(struct route *r, const struct scene *s, const char *why)
+{
+    enum route_do act = come_home(r, s, why);
+
+    r->unhurried = true;
+    return act;
+}
+
+static enum route_do
 tick_redirected(struct route *r, const struct scene *s)
 {
     latch_tick(&r->latch, fit_ms(r, s), s->now_ms);
-    if (order_is_over(r, s)) {
+    if (order_is_over(r, s) && !awaits_hung_request(r, s)) {
         drop_order(r);
         r->ordered = true;
         if (!r->latch.shut && may_go_home(s))
-            return come_home(r, s, "the manual redirect has expired");
+            return fail_back_unhurried(r, s, "the manual redirect has expired");
     }
     if (may_return(r, s))
-        return come_home(r, s, "local paths are good again");
+        return fail_back_unhurried(r, s, "local paths are good again");
     return leave_late_peer(r, s);
 }
 

@@ -245,6 +245,7 @@ struct route {
     bool starting; /* the local paths may still be logging in: no hold-down */
     bool quiet;    /* RETURNING: from a peer that served well */
     bool ordered;  /* an order began the move that is under way */
+    bool unhurried;     /* RETURNING: only because its time has come */
     struct latch latch; /* shut: no return by itself */
     uint64_t started_ms;
 
@@ -296,6 +297,11 @@ uint64_t route_peers_to_test(const struct route *r, const struct scene *s);
 /* route_spares_others - does the route wait for Linux without a limit, because a
  * fence would stall every host? */
 bool route_spares_others(const struct route *r, const struct scene *s);
+
+/* route_may_postpone_failback - if the requests in flight outlast the drain, is the
+ * peer to keep them?  Otherwise they are abandoned, and the peer is fenced. */
+[[nodiscard]] bool route_may_postpone_failback(const struct route *r,
+                                               const struct scene *s);
 
 /* route_others_are_late - has a peer outside the route had a silent or failed path
  * during the present fault? */

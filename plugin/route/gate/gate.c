@@ -526,10 +526,10 @@ bool
 gate_resume(struct gate *g)
 {
     SCOPED_LOCK(&g->lock);
-    if (g->route.where != GATE_HELD || g->route.peer != ROUTE_SELF ||
-        g->inside == 0 || g->unfinished.writes > 0 || g->cut || g->sealed)
+    if (g->route.where != GATE_HELD || g->inside == 0 ||
+        g->unfinished.writes > 0 || g->cut || g->sealed)
         return false;
-    set_where_locked(g, GATE_LOCAL);
+    set_where_locked(g, g->route.peer == ROUTE_SELF ? GATE_LOCAL : GATE_PEER);
     wake_locked(g, false);
     return true;
 }

@@ -219,8 +219,8 @@ gate_settle(struct gate *g)
 /* gate_hold - let nobody in; returns at once. */
 void gate_hold(struct gate *g);
 
-/* gate_resume - undo gate_hold of the local route, if requests are still inside
- * and none was abandoned.
+/* gate_resume - undo gate_hold, if requests are still inside and none was
+ * abandoned.
  *
  * returns: whether it is open again */
 bool gate_resume(struct gate *g);

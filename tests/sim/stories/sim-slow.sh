@@ -20,6 +20,9 @@ check "nor is it moved again if the peer's other writes cannot be seen" \
 check "a costly fence is not spent on it" holds "$STAYS" "${site[@]}" proven=no block_ms=25000 story=slow-block:1+25
 check "a failback waits for it, and fences nobody" \
     holds '!others_fenced && excess < 1' "${site[@]}" since_ms=10000 story='unplug:1+5 slow-block:1@10+20'
+check "so does one that is about to begin" \
+    holds '!others_fenced && excess < 10' "${site[@]}" initiator=fc polling_s=1 seeds=3 since_ms=10000 \
+    story='unplug:1+5 slow-block:1@26+20'
 check "after a failover in vain, the next slow block stays" \
     holds 'failovers == 1 && excess < 1' "${site[@]}" hosts=2 since_ms=340000 story='slow-block:1+20 slow-block:1@340+20'
 check "but a path that stops responding is still left" \

@@ -35,6 +35,48 @@ test_route_order_for_a_time_ends_by_itself(void **state)
     assert_string_equal(w->r.reason, "the manual redirect has expired");
 }
 
+static bool
+may_postpone(const struct world *w)
+{
+    const struct scene s = {&w->opt, &w->view, nullptr, w->now};
+
+    return route_may_postpone_failback(&w->r, &s);
+}
+
+static void
+test_route_order_that_ends_spares_a_slow_request(void **state)
+{
+    struct world *w = *state;
+
+    go_local(w);
+    peers_ready(w, 7);
+    w->for_ms = 1000;
+    succeed(w, step(w, ROUTE_EV_REDIRECT, 1), false);
+    w->now += 1000;
+    w->view.hung = true;
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), NOTHING);
+    w->view.hung = false;
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), HOME);
+    assert_true(may_postpone(w));
+    w->view.oldest_ms = CHASE_LINUX_MS;
+    assert_false(may_postpone(w));
+    w->view.oldest_ms = 0;
+    w->peers[1].stalled = true;
+    assert_false(may_postpone(w));
+}
+
+static void
+test_route_order_to_return_is_not_postponed(void **state)
+{
+    struct world *w = *state;
+
+    go_local(w);
+    peers_ready(w, 7);
+    succeed(w, step(w, ROUTE_EV_REDIRECT, 1), false);
+    assert_int_equal(step(w, ROUTE_EV_RETURN, SELF), HOME);
+    assert_false(may_postpone(w));
+}
+
 /* Then the return is as without an order: after the hold-down. */
 static void
 test_route_order_that_ends_without_paths_waits_for_them(void **state)
@@ -211,6 +253,8 @@ main(void)
     const struct CMUnitTest tests[] = {
         ROUTE_TEST(test_route_order_to_redirect_is_sticky),
         ROUTE_TEST(test_route_order_for_a_time_ends_by_itself),
+        ROUTE_TEST(test_route_order_that_ends_spares_a_slow_request),
+        ROUTE_TEST(test_route_order_to_return_is_not_postponed),
         ROUTE_TEST(test_route_order_that_ends_without_paths_waits_for_them),
         ROUTE_TEST(test_route_order_takes_the_place_of_the_one_before),
         ROUTE_TEST(test_route_order_ends_while_requests_wait),
