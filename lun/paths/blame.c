@@ -51,6 +51,13 @@ blame_note_keys(struct blame *b, const struct lun_keys *keys, uint64_t own_key)
     b->keys = *keys;
 }
 
+void
+blame_note_test(struct blame *b, uint64_t began_ms)
+{
+    if (b->by_failure && began_ms >= b->blamed_ms)
+        b->blamed_ms = 0;
+}
+
 bool
 blame_path(struct blame *b, const struct lun_path *path, uint64_t now_ms)
 {
@@ -61,6 +68,7 @@ blame_path(struct blame *b, const struct lun_path *path, uint64_t now_ms)
         b->judged_ms = path->lossy_ms;
         if (!explained) {
             b->blamed_ms = path->lossy_ms;
+            b->by_failure = path->lossy_ms == path->failure_ms;
             snprintf(b->path, sizeof b->path, "%s", path->name);
         }
     }

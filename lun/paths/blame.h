@@ -3,7 +3,10 @@
  *
  * On some arrays, the fence of one host or its LUN RESET drops the commands of all
  * hosts.  Linux then times them out on healthy paths.  Every host can see such a
- * fence, because it removes that host's keys. */
+ * fence, because it removes that host's keys.
+ *
+ * Linux also fails a path again and again while its port refuses commands, as on
+ * standby.  So failures count only until the paths have passed a test. */
 #ifndef DETOUR_LUN_PATHS_BLAME_H
 #define DETOUR_LUN_PATHS_BLAME_H
 
@@ -15,6 +18,7 @@ constexpr unsigned BLAME_FENCE_MS = 75000;
 /* Starts zeroed. */
 struct blame {
     uint64_t fence_ms; /* when another host's fence was last seen; 0: never */
+    bool by_failure; /* the newest blame is for a failure, not for a timeout */
 
     /* private */
     struct lun_keys keys; /* the last reading */
@@ -29,6 +33,9 @@ struct blame {
  *          commands may have caused it. */
 void blame_note_keys(struct blame *b, const struct lun_keys *keys,
                      uint64_t own_key);
+
+/* blame_note_test - a test that began then has passed; 0: none has. */
+void blame_note_test(struct blame *b, uint64_t began_ms);
 
 /* blame_path - is the lossy_path of struct lun_status at fault? */
 [[nodiscard]] bool blame_path(struct blame *b, const struct lun_path *path,

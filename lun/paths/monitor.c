@@ -552,12 +552,17 @@ test_paths(struct monitor *m)
 {
     struct tester_need need = {
         .peer_asks = atomic_exchange(&m->test_wanted, false),
+        .path_fails = m->now.lun.lossy_path[0] &&
+                      LOCKED(&m->lock, m->blame.by_failure),
         .request_ms = m->loss.doubtful ? m->requests.oldest_ms : 0,
     };
 
     if (!verdict_usable(&m->now.verdict))
         need = (struct tester_need){};
     tester_step(&m->tester, m->lun, &m->survey, &need, m->now.evidence_ms);
+    if (need.path_fails)
+        LOCKED(&m->lock,
+               blame_note_test(&m->blame, m->now.evidence_ms[EVIDENCE_TESTED]));
 }
 
 /* done: a probe that finished, or NULL. */

@@ -49,6 +49,8 @@ reason_to_test(const struct tester *t, const struct survey *s,
     if (need->peer_asks && now_ms >= t->shared_ms &&
         may_pass(s, evidence_ms, now_ms))
         return "a peer loses commands";
+    if (need->path_fails && !s->impaired)
+        return "a path has failed repeatedly";
     return nullptr;
 }
 

@@ -3,7 +3,7 @@
  *
  * A test shows a peer that loses commands whether this host is better.  A host that
  * is known not to be runs none.  A test also shows whether one of this host's
- * requests is only slow. */
+ * requests is only slow, and whether a path that kept failing has recovered. */
 #ifndef DETOUR_LUN_PATHS_TESTER_H
 #define DETOUR_LUN_PATHS_TESTER_H
 
@@ -22,6 +22,7 @@ struct tester {
 
 struct tester_need {
     bool peer_asks;
+    bool path_fails;     /* repeatedly, although its link is up */
     uint64_t request_ms; /* when a request was sent that may be lost; or 0 */
 };
 

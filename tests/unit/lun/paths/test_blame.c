@@ -97,6 +97,27 @@ test_a_fence_does_not_excuse_an_earlier_timeout([[maybe_unused]] void **state)
     assert_false(is_blamed(40, 186));
 }
 
+static void
+test_a_passed_test_excuses_earlier_failures([[maybe_unused]] void **state)
+{
+    const struct lun_path path = {
+        .name = "sdb", .lossy_ms = 5 * SECOND, .failure_ms = 5 * SECOND};
+
+    assert_true(blame_path(&blame, &path, 5 * SECOND));
+    blame_note_test(&blame, 4 * SECOND);
+    assert_true(blame_path(&blame, &path, 6 * SECOND));
+    blame_note_test(&blame, 6 * SECOND);
+    assert_false(blame_path(&blame, &path, 7 * SECOND));
+}
+
+static void
+test_a_passed_test_excuses_no_timeout([[maybe_unused]] void **state)
+{
+    assert_true(is_blamed(5, 5));
+    blame_note_test(&blame, 6 * SECOND);
+    assert_true(is_blamed(5, 7));
+}
+
 #define TEST(f) cmocka_unit_test_setup(f, setup)
 
 int
@@ -108,6 +129,8 @@ main(void)
         TEST(test_the_end_of_a_peers_second_key_is_no_fence),
         TEST(test_a_fence_that_is_seen_late_withdraws_the_blame),
         TEST(test_a_fence_does_not_excuse_an_earlier_timeout),
+        TEST(test_a_passed_test_excuses_earlier_failures),
+        TEST(test_a_passed_test_excuses_no_timeout),
     };
 
     return cmocka_run_group_tests(tests, nullptr, nullptr);
