@@ -21,6 +21,7 @@ INGREDIENTS: dict[str, Ingredient] = {}
 USES: dict[str, set[str]] = {}
 DECK: list[str] = []
 HARMLESS: list[str] = []
+NEWS = ("6/3f/0e", "6/2a/01", "6/2a/06")  # unit attentions of ingredients; no fence raises them
 
 
 def ingredient(uses: str = "", cards: int = 1, harmless: bool = False
@@ -217,11 +218,17 @@ async def array_pauses(w: World, day: Day, dice: Random) -> Steps:
     end = w.now() + dice.choice([8, 27, 27, FROZEN_S + 6])
     w.tell(f"the array completes no {', '.join(ops)}")
     day.paused = True
+    w.commands += w.array.news()
+    before = len(w.commands)
     w.array.say(*(f"rule name=pause first=yes op={op} hold=before" for op in ops))
     yield
     await asyncio.sleep(end - w.now())
     w.tell("the array goes on")
     day.paused = False
+    # After a unit attention, Linux sends nothing to a disk until its held command has
+    # completed.  That path is not usable, for the control either.
+    w.commands += w.array.news()
+    day.may_fence |= KERNEL and any(line.endswith(NEWS) for line in w.commands[before:])
     w.array.say("forget pause", "release pause")
 
 
