@@ -6,7 +6,7 @@
  * fence, because it removes that host's keys.
  *
  * Linux also fails a path again and again while its port refuses commands, as on
- * standby.  So failures count only until the paths have passed a test. */
+ * standby.  So failures count only until a test of the paths finds no fault. */
 #ifndef DETOUR_LUN_PATHS_BLAME_H
 #define DETOUR_LUN_PATHS_BLAME_H
 
@@ -34,7 +34,7 @@ struct blame {
 void blame_note_keys(struct blame *b, const struct lun_keys *keys,
                      uint64_t own_key);
 
-/* blame_note_test - a test that began then has passed; 0: none has. */
+/* blame_note_test - a test that began then has found no fault; 0: none has. */
 void blame_note_test(struct blame *b, uint64_t began_ms);
 
 /* blame_path - is the lossy_path of struct lun_status at fault? */

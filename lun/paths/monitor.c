@@ -561,8 +561,7 @@ test_paths(struct monitor *m)
         need = (struct tester_need){};
     tester_step(&m->tester, m->lun, &m->survey, &need, m->now.evidence_ms);
     if (need.path_fails)
-        LOCKED(&m->lock,
-               blame_note_test(&m->blame, m->now.evidence_ms[EVIDENCE_TESTED]));
+        LOCKED(&m->lock, blame_note_test(&m->blame, m->tester.faultless_ms));
 }
 
 /* done: a probe that finished, or NULL. */

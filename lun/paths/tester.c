@@ -76,6 +76,8 @@ tester_step(struct tester *t, struct lun *l, const struct survey *s,
         return;
     log_info("lun %s: %s; test of the local paths: %s", t->name, t->why,
              err ? lun_error_text(err) : "passed");
+    if (!err || err == -EBUSY)
+        t->faultless_ms = t->began_ms;
     if (!err)
         evidence_ms[EVIDENCE_TESTED] = t->began_ms;
     else if (err == -ETIMEDOUT)

@@ -12,6 +12,9 @@
 /* Starts zeroed, but for the name.  One thread at a time. */
 struct tester {
     const char *name; /* of the LUN, for log lines */
+    /* When the last test began that had no lost or failed read; or 0.  It may have
+     * stopped early on a busy array. */
+    uint64_t faultless_ms;
 
     /* private */
     const char *why;    /* for the log; nullptr: no test runs */
