@@ -33,6 +33,8 @@ check "a write that Linux repeats at once is noticed too" \
     'story=cut:1/0+20 unplug:1/0@0.5+19'
 check "a single such path needs a reset" \
     holds '!stale && resets >= 1' "${fc[@]}" paths=1 'story=cut+10 unplug@0.5+9.5'
+check "but not after a boot, whichever process starts first" \
+    holds '!stale && resets == 0' "${fc[@]}" seeds=6 'story=drop:1/0+40 reboot:1@15+5'
 check "without a reservation, a write in flight waits for a path" \
     holds '!stale && failovers >= 1 && excess < 1' "${site[@]}" reserve=manual story=cut:1+20
 check "and one lost path is still fenced" \
