@@ -12,7 +12,7 @@ TOP=$(realpath "$(dirname "$0")/../..")
 
 pki_up >"$dir/pki.log" 2>&1 || bail_out "detour-pki: $(tail -1 "$dir/pki.log")"
 cp "$BUILD/detour-health" "$dir"
-mkdir -p "$dir/bin" "$dir/etc"
+mkdir -p "$dir/bin" "$dir/etc" "$dir/run"
 cat >"$dir/bin/detourctl" <<END
 #!/bin/sh
 exec "$BUILD/detourctl" --config "$dir/h1/detour.conf" "\$@"
@@ -21,6 +21,7 @@ chmod +x "$dir/bin/detourctl"
 # The same hook, with folders of ours and less patience.
 sed "s|/etc/detour|$dir/etc|g
     s|/dev/detour|$dir/dev|; s|/usr/libexec/detour|$dir/libexec|
+    s|/run/|$dir/run/|
     s/-ge 600 /-ge 0 /
     s/patience=300s/patience=60s/; t
     s/patience=.*/patience=1s/" "$TOP/deploy/ha/vm-hook" >"$dir/hook"
@@ -134,6 +135,14 @@ vm_xml="<domain type='kvm'>
 stamp() { "$dir/hook" vm7 migrate begin - <<<"$vm_xml" >"$dir/stamped"; }
 stamp
 XML=$(<"$dir/stamped") libvirt "a live migration is let through" 0 '^$'
+# has_job NAME - in libvirt's status of the VM.
+has_job() { install -D /dev/stdin "$dir/run/libvirt/qemu/vm7.xml" <<<"  <job type='none' async='$1'/>"; }
+has_job "migration in"
+libvirt "also at its last step" 0 '^$' started
+stamp
+XML=$(<"$dir/stamped") libvirt "a start with the stamp of an interrupted one passes at first" 0 '^$'
+has_job start
+libvirt "and is then stopped" 1 'taken for a migration' started
 stamp
 XML=$vm_xml libvirt "one that fails lets no start through" 1 'is not started'
 sleep 2
