@@ -118,9 +118,11 @@ loses_nothing redirected 2
 
 power_on a
 users_start 3
+# The file is rewritten in the page cache, because any read would hang.
+server a "echo 0 >/mnt/byte; sync"
 lab_kill proxy-b KILL
 black_hole a
-server a "cp /run/byte /mnt; systemctl poweroff --no-block"
+server a "dd if=/run/byte of=/mnt/byte conv=notrunc status=none; systemctl poweroff --no-block"
 check "without a route, the console says why the shutdown waits" \
     within 200000 logged kernel-a 'the shutdown waits for a route'
 check_fails "it waits beyond the other limits" '' within 300000 server_is_off a

@@ -62,7 +62,6 @@ costs 0 "its proxy is frozen"
 lab_signal proxy-c CONT
 
 begin_again
-cut_network c 1
-cut_network c 2
-costs 1 "it is said to be off" --off-if true
+power_off c
+costs 1 "it is off" --off-if true
 lab_end
