@@ -55,7 +55,18 @@ refuses "a no" 'there was no answer' "${COMMAND[@]}" </dev/null
 echo 'lock: migrate' >>"$GUEST"
 check_fails "a locked guest's volume stays" 'guest 100 is locked \(migrate\)' at n1 "${COMMAND[@]}" --yes
 is "untouched" "$(calls pvmove)" 0
-sed -i /^lock/d "$GUEST"
+sed -i s/migrate/suspended/ "$GUEST"
+cluster_save moving
+
+# The guest leaves n2 after n1 has answered, and before n2 does.
+mkdir -p "$CLUSTER/pve/nodes/n1/qemu-server"
+rm "$CLUSTER"/n?/{open-volume,inactive} 2>/dev/null
+AT='^n2 dmsetup info' RUN="! grep -q pvchange /run/calls || mv $GUEST ${GUEST/n2/n1} 2>/dev/null" \
+    check "it follows a hibernated guest that migrates meanwhile" eval ": >/run/calls; at n2 ${COMMAND[*]} --yes"
+is "and moves its volume there, under its lock" "$(grep -o '^n. pvmove' /run/calls; cat /run/harm)" "n1 pvmove"
+: >/run/calls && : >/run/harm
+
+cluster_restore moving
 echo "$PVMOVE" >"$CLUSTER/segments"
 
 mkdir /run/snapshots

@@ -11,31 +11,28 @@ use List::Util qw(first min uniq);
 use Detour::Config qw($CONFIG names_in);
 use Detour::Device qw(lun_link wwid_of);
 use Detour::Dialog qw(each_node follow_plan);
-use Detour::Nodes qw(ask_nodes call read_file);
+use Detour::Nodes qw(ask_nodes call in_parallel read_file);
 use Detour::Plan;
 use Detour::Remove;
 use Detour::Storage qw(read_config update_storages);
 use Detour::Survey;
-use Detour::Volumes;
+use Detour::Volumes qw(device_name guests_of node_of);
 
 sub volumes_of { return uniq $_[0]{interrupted}->@*, sort keys $_[0]{ranges}->%* }
 sub mib { return int($_[0] / (1 << 20)) }
 
-# choose_node VOLUME USAGES - the only node that may write to it; undef if there is none.
+# open_counts PLAN - by node, those of its active device-mapper devices.
+sub open_counts { return in_parallel($_[0]{nodes}, sub { call(@_, 'open_counts') }) }
+
+# choose_node GROUP VOLUME GUESTS OPEN-COUNTS - the only node that may write to it; undef if there is none.
 sub choose_node {
-    my ($volume, $usages) = @_;
-    my @users = grep { $usages->{$_}{open} || $usages->{$_}{guests}->@* } sort keys %$usages;
+    my ($group, $volume, $guests, $counts) = @_;
+    my %has_guest = map { node_of($_) => 1 } @$guests;
+    my @users = grep { $has_guest{$_} || $counts->{$_}{ device_name($group, $volume) } } sort keys %$counts;
 
     die "volume $volume is in use on " . join(' and ', @users) . ", so a move would lose writes: "
-        . "wait for its migration, or stop it on all nodes but one\n" if @users > 1;
+        . "wait for its migration, or bring all of its guests and other users to one node\n" if @users > 1;
     return $users[0];
-}
-
-# usages PLAN GROUP VOLUME - by node.
-sub usages {
-    my ($plan, @volume) = @_;
-
-    return { map { $_ => call($_, 'usage', @volume) } $plan->{nodes}->@* };
 }
 
 sub move {
@@ -43,13 +40,14 @@ sub move {
     my $extents = 0;
 
     do {
-        my $usages = usages($plan, $group, $volume);
-        my $node = choose_node($volume, $usages) // (first { $usages->{$_}{active} } sort keys %$usages)
-            // PVE::INotify::nodename();
+        my $guests = guests_of($volume)->{$volume};
+        my $counts = open_counts($plan);
+        my @active = grep { defined $counts->{$_}{ device_name($group, $volume) } } sort keys %$counts;
+        my $node = choose_node($group, $volume, $guests, $counts) // $active[0] // PVE::INotify::nodename();
 
-        call($_, 'deactivate', $group, $volume) for grep { $_ ne $node && $usages->{$_}{active} } sort keys %$usages;
+        call($_, 'deactivate', $group, $volume) for grep { $_ ne $node } @active;
         each_node([$node], sub {
-            $extents = call($node, 'move_volume', $group, $volume, $usages->{$node}{guests}, $extents, $plan->{luns}->@*);
+            $extents = call($node, 'move_volume', $group, $volume, $guests, $extents, $plan->{luns}->@*);
             return "volume $volume has moved" if !$extents;
             return 'moving; ' . mib(Detour::Volumes::layout($plan->{luns}->@*)->{$group}{used}) . ' MiB are left';
         });
@@ -166,7 +164,9 @@ sub check_volumes {
 
         check_group($group, $layout, @names);
         Detour::Storage::luns_of($_, $storages->{$_}, ask_nodes('groups')) for @names;    # dies if a node bypasses detour
-        choose_node($_, usages($plan, $group, $_)) for volumes_of($layout);
+        my ($guests, $counts) = (guests_of(volumes_of($layout)), open_counts($plan));
+
+        choose_node($group, $_, $guests->{$_}, $counts) for volumes_of($layout);
     }
 }
 

@@ -372,8 +372,9 @@ my %STEPS = (
     (map { $_ => __PACKAGE__->can($_) } qw(start await_peers move is_reserved reserve drill admit
         stop_reserving unreserve move_back retire release end_removal remove_certificates
         withdraw await_gone dismiss prune end_leave mark_retired remove_device)),
-    (map { $_ => Detour::Volumes->can($_) } qw(usage deactivate stop_allocating move_volume reduce vacate)),
+    (map { $_ => Detour::Volumes->can($_) } qw(deactivate stop_allocating move_volume reduce vacate)),
     inspect_with => sub { Detour::Survey::inspect(Detour::Plan::draft(read_file($CONFIG), @_)) },
+    open_counts => \&Detour::Device::open_counts,
     networks => \&Detour::Network::candidates,
     check => sub { systemctl(qw(start detour-check)); detourctl('check') },
 );

@@ -10,11 +10,14 @@ use strict;
 use warnings;
 
 use Cwd qw(realpath);
+use Exporter 'import';
 use List::Util qw(any min sum0 uniq);
 
-use Detour::Device qw(open_counts open_volumes volumes_on);
+use Detour::Device qw(open_volumes volumes_on);
 use Detour::Nodes qw(attempt read_file run);
 use Detour::Survey;
+
+our @EXPORT_OK = qw(device_name guests_of node_of);
 
 my $STEP_S = 60;        # then the caller looks at the other nodes again
 my $PART_S = 6;         # tasks wait 10 s for a lock
@@ -112,20 +115,23 @@ sub check_contents {
 
 # ---- users ---------------------------------------------------------------------
 
-sub guest_file { return '/etc/pve/nodes/' . PVE::INotify::nodename() . "/$_[0].conf" }
+sub guest_file { return "/etc/pve/nodes/$_[0].conf" }
+sub node_of { return $_[0] =~ s{/.*}{}r }
 sub device_name { return join '-', map { s/-/--/gr } @_ }
 
-# usage GROUP VOLUME - is it "active" and "open" here, and which "guests" of this node own it or name it?
-# A guest is like "lxc/200".
-sub usage {
-    my ($group, $volume) = @_;
-    my ($owner) = $volume =~ /^(?:snap_)?(?:vm|base)-(\d+)-/;
-    my $count = open_counts()->{ device_name($group, $volume) };
-    my @guests = grep {
-        ($owner && m{/$owner\z}) || (read_file(guest_file($_)) // '') =~ m{^\w+:.*[:/]\Q$volume\E(?![\w.-])}m
-    } map { m{([^/]+/\d+)\.conf\z} } glob guest_file('{qemu-server,lxc}/*');
+# guests_of VOLUME... - by volume, the guests of all nodes that own it or name it.  A guest is like "h1/lxc/200".
+sub guests_of {
+    my %guests = map { $_ => [] } @_;
+    my %owned_by;
 
-    return { active => defined $count ? 1 : 0, open => $count ? 1 : 0, guests => \@guests };
+    /^(?:snap_)?(?:vm|base)-(\d+)-/ and push $owned_by{$1}->@*, $_ for @_;
+    for my $file (sort glob guest_file('*/{qemu-server,lxc}/*')) {
+        my ($guest, $id) = $file =~ m{([^/]+/[^/]+/(\d+))\.conf\z} or next;
+        my @named = map { m{[:/]([\w.+-]+)}g } (read_file($file) // '') =~ /^\w+:(.*)/mg;
+
+        push $guests{$_}->@*, $guest for grep { $guests{$_} } uniq @named, ($owned_by{$id} // [])->@*;
+    }
+    return \%guests;
 }
 
 sub deactivate { run("volume $_[1] is in use", qw(lvchange --activate n), "$_[0]/$_[1]") }
@@ -153,20 +159,21 @@ sub with_group_locked {
     return $change->();
 }
 
-# with_guests_locked GUESTS CODE - they stay on this node meanwhile.
+# with_guests_locked GUESTS CODE - those that are on this node stay here meanwhile.
 sub with_guests_locked {
     my ($guests, $change) = @_;
 
-    for my $guest (reverse @$guests) {
-        my ($kind, $id) = split m{/}, $guest;
+    for my $guest (reverse grep { node_of($_) eq PVE::INotify::nodename() } @$guests) {
+        my (undef, $kind, $id) = split m{/}, $guest;
         my ($class, $inner) = ($CONFIG_CLASS{$kind}, $change);
 
         require($class =~ s{::}{/}gr . '.pm');
         $change = sub {
             $class->lock_config($id, sub {
-                my $settings = read_file(guest_file($guest)) // die "guest $id has left this node\n";
+                my ($lock) = (read_file(guest_file($guest)) // '') =~ s/^\[.*//msr =~ /^lock:\s*(\S+)/m;
 
-                die "guest $id is locked ($1): wait for its task\n" if $settings =~ s/^\[.*//msr =~ /^lock:\s*(\S+)/m;
+                # A hibernated VM has that lock, but no task.
+                die "guest $id is locked ($lock): wait for its task\n" if $lock && $lock ne 'suspended';
                 return $inner->();
             });
         };
@@ -214,8 +221,8 @@ sub move_part {
     die $error;
 }
 
-# move_volume GROUP VOLUME GUESTS EXTENTS LUN... - for a limited time.  Returns the number of extents
-# for the next part, or 0 when the volume has left these LUNs.  EXTENTS is 0 at first.
+# move_volume GROUP VOLUME GUESTS EXTENTS LUN... - for a limited time, and only while the volume has exactly these
+# guests.  Returns the number of extents for the next part, or 0 when the volume has left these LUNs.  EXTENTS is 0 at first.
 sub move_volume {
     my ($group, $volume, $guests, $extents, @luns) = @_;
     my $end = time + $STEP_S;
@@ -223,10 +230,16 @@ sub move_volume {
     $extents ||= $LEAST_EXTENTS;
     while (time < $end) {
         my $began;
+        my $outcome = with_guests_locked($guests, sub {
+            with_group_locked($group, sub {
+                return 'migrated' if "@$guests" ne "@{ guests_of($volume)->{$volume} }";
+                $began = time;
+                return move_part($group, $volume, $extents, @luns) ? 'moving' : 'moved';
+            });
+        });
 
-        with_guests_locked($guests, sub {
-            with_group_locked($group, sub { $began = time; move_part($group, $volume, $extents, @luns) });
-        }) or return 0;
+        return 0 if $outcome eq 'moved';
+        last if $outcome eq 'migrated';
         $extents *= 2 if time - $began < $PART_S && $extents < 1 << 16;
         $extents /= 2 if time - $began > 2 * $PART_S && $extents > $LEAST_EXTENTS;
         sleep 2;    # those who wait for a lock try once a second
