@@ -42,7 +42,11 @@ is "it stays when a host or another LUN leaves" "$(step stop_proxmox absent pres
 is "it goes back with its LUN" "$(step stop_proxmox present present absent)" \
     $'changed: [h1]\n'"$PVE_BASE"
 detour-proxmox enable >/dev/null
-is "and when detour is uninstalled" "$(step stop_proxmox absent absent present | tail -n 1)" \
+touch /dev/nbd8 && ln -s ../nbd8 /dev/detour/data
+sed -i s/vmstore/data/ /run/pvs
+is "but not with a retired LUN that it has given up" \
+    "$(step stop_proxmox present present retired; pve_setting detour-san detour-luns)" "detour-san:$PVE_BASE"$'\ndata'
+is "it goes back when detour is uninstalled" "$(step stop_proxmox absent absent present | tail -n 1)" \
     "$PVE_BASE"
 check "which also removes the hookscripts" grep 'qm set 100 --delete hookscript' /run/calls
 

@@ -10,6 +10,8 @@
     {% if detour_uninstall | bool %}
     detour-proxmox disable
     {% else %}
+    # A storage that has given up a retired LUN must drop it from its list, and stay protected.
+    {{ 'detour-proxmox enable >/dev/null || exit' if detour_retired else '' }}
     for lun in {{ luns | map('quote') | join(' ') }}; do
         awk -v lun=",$lun," '/^detour: detour-/ { name = substr($2, 8) }
             $1 == "detour-luns" && index("," $2 ",", lun) { print name }' /etc/pve/storage.cfg |
