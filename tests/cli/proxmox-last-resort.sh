@@ -39,8 +39,8 @@ stays() { is "$1" "$(ha_steps 10 n1 n2 n3) $(grep -sc "not reset: .*$2" /run/clu
 
 outage
 is "a node without a route waits for the delay" "$(ha_steps 4 n1 n2 n3)" 0
-is "and is then reset, once" "$(ha_steps 12 n1 n2 n3)" 1
-rm /run/cluster-log
+is "and is then reset, once" "$(ha_steps 9 n1 n2 n3)" 1
+is "the cluster log says only that" "$(grep -oE '(is|not) reset' /run/cluster-log)" "is reset"
 stays "but not again after its boot" 'reset before'
 plugin n1 local && ha_steps 2 n1 >/dev/null && plugin n1 queueing && rm /run/cluster-log
 stays "nor after a moment with a route" 'reset before'

@@ -184,7 +184,10 @@ sub step {
     delete $memory->{said} if $works;
     Detour::HA::announce('warning', "HA guests wait for LUN @luns, but this node is not reset: $obstacle.")
         if has_lasted($memory, 'waits', scalar @luns, $clock_s, $delay_s) && $obstacle && !$memory->{said}{$obstacle}++;
-    reset_node(@luns) if has_lasted($memory, 'alone', @luns && !$obstacle, $clock_s, $delay_s);
+    if (has_lasted($memory, 'alone', @luns && !$obstacle, $clock_s, $delay_s)) {
+        reset_node(@luns);
+        delete $memory->{since_s};    # until the watchdog fires, the log must not contradict the reset
+    }
     $memory->{completed_s} = $clock_s;
 }
 
