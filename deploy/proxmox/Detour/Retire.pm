@@ -180,7 +180,8 @@ sub show_result {
 
         print "  $lun: WWID $wwid", $managed =~ /\Q$wwid\E$/m ? '; also delete its entry in /etc/pve/multipath.cfg' : '', "\n";
     }
-    print "If a rescan has brought their devices back by then, repeat this command.\n";
+    print "If a rescan has brought their devices back by then, repeat this command.\n",
+        "Before you use one of them again, delete its /etc/multipath/conf.d/retired-LUN.conf on every node.\n";
 }
 
 # retire OPTIONS LUN...
