@@ -7,8 +7,9 @@
 # Timeline: the storage is on vmstore.  extend validates the array of data.  retire refuses a volume that
 # two nodes have open.  It is killed in each step, and repeated.  A rescan finds vmstore, which is then unmapped.
 
-# pvmove needs dm-mirror, which our own kernels lack.
-LAB_BACKEND=kernel LAB_LINUX='' LAB_LUN_SIZE=64M PATIENCE_MS=300000
+# pvmove needs dm-mirror, which only Debian's kernels have.
+compgen -G "${LAB_LINUX-}/lib/modules/*/kernel/drivers/md/dm-mirror.ko" >/dev/null || LAB_LINUX=''
+LAB_BACKEND=kernel LAB_LUN_SIZE=64M PATIENCE_MS=300000
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../../lib/lab.sh"
 # shellcheck source=tests/lib/proxmox/servers.sh
@@ -31,9 +32,9 @@ from_manual() {
 
 # run_until REGEX ARGUMENTS - detour-proxmox on h1 is killed when it has printed that.
 run_until() {
-    step h1 "detour-proxmox $2 --yes >/run/said 2>&1 &
-        tail -f --pid \$! -n +1 /run/said | grep -q '$1' || { cat /run/said; exit 1; }
-        sleep 3; kill -KILL \$! || :; cat /run/said"
+    step h1 ": >/run/said; detour-proxmox $2 --yes >/run/said 2>&1 &
+        tail -f -s 0.2 --pid \$! -n +1 /run/said | grep -q '$1' || { cat /run/said; exit 1; }
+        sleep 0.5; cat /run/said; kill -KILL \$!"
     diag "$(<"$SAID")"
 }
 
@@ -112,7 +113,9 @@ cluster_up
 set_up_detour
 extends
 refuses
-for line in 'h1 has moved' '^.2/4' '^.2/3' 'no keys are left'; do killed_at "$line"; done
+for line in 'h1 has moved' '] Update the storages' '] Stop serving' 'no keys are left' '] Remove the devices'; do
+    killed_at "$line"
+done
 unmaps
 ends_well
 lab_end
