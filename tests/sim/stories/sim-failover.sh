@@ -50,6 +50,6 @@ check "a failback repeats a refused NVMe fence at once" \
     holds 'wait < 25' "${site[@]}" bulk=no spdk=yes failback_s=2 fast_io_fail_s=2 \
     story='drop:1+4 busy@6+22 isolate:2@14+3'
 check "SPDK restarts after every host has been fenced" \
-    holds 'fences >= 3 && excess < 2' transport=nvme spdk=yes \
+    holds 'fences >= 3 && excess < 1' transport=nvme spdk=yes \
     story='drill:1 drill:2@15 drill:3@30 restart@45+1'
 tap_end
