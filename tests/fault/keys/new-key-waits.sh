@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: long; needs: kernel-hosts
-# A fenced path of host a returns while the array completes none of a's writes.  A peer
+# A path of host a returns without its key while the array completes none of a's writes.  A peer
 # is ready.
 #
 # Goal: a waits for those writes and then takes a new key, without a failover.  If it
@@ -18,19 +18,17 @@ PAUSE_S=12 # longer than a drain and a registration together, and within the bud
 
 logged() { grep -c -- "$1" "$LAB_DIR/log/plugin-a-vm"; }
 has_logged() { (($(logged "$1") >= $2)); }
+path_has_failed() { [[ $(in_host a dmsetup status mpatha) == *" F "* ]]; }
 key_of_a() { field plugin-a-vm .lun_status.registration.key; }
+has_key_on_one_path() { (($(array keys | grep -c "^$(key_of_a)") == 1)) && route_is a local; }
 
-# return_path N - for the Nth time, port 1 is fenced, and returns while a write hangs.
+# return_path N - for the Nth time, port 1 misses a new key, and returns while a write hangs.
 return_path() {
-    array rule "name=old$1" 'initiator=*:a' op=write port=1 count=1 hold=before >/dev/null
-    vm "signal.alarm(180); import os
-while not os.path.exists('$LAB_DIR/held$1'): $(writes 1 1)" >/dev/null &
-    writer=$!
-    eventually array_holds "old$1" 1 || lab_failed "no write hangs on port 1"
-    touch "$LAB_DIR/held$1"
     cut_path a 1
-    wait "$writer"
-    has_logged "fencing this host's old key" "$1" || lab_failed "a does not fence its path"
+    within 60000 path_has_failed || lab_failed "Linux does not give the path up"
+    array lose keys "$(key_of_a)" >/dev/null
+    within 60000 has_key_on_one_path || lab_failed "a takes no new key"
+    failovers=$(logged '-> opening') # the silent path may have caused one
     array rule "name=pause$1" 'initiator=*:a' op=write hold=before >/dev/null
     vm "signal.alarm(180); $(writes "$1" 7)" >"$LAB_DIR/said" 2>&1 &
     writer=$!
@@ -50,7 +48,6 @@ resume() {
 lab_up
 start_hosts
 within 30000 none_pending || lab_failed "the LUN is not reserved"
-failovers=$(logged '-> opening')
 
 return_path 1
 sleep "$PAUSE_S"
@@ -62,7 +59,6 @@ is "both paths have the new key" "$(array keys | grep -c "^$(key_of_a)")" 2
 stop_plugin a >/dev/null # it would allow the next write as long as the last one took
 start_plugin a
 eventually route_is a local || lab_failed "a does not start again"
-failovers=$(logged '-> opening')
 return_path 2
 array lose keys "$(key_of_a)" >/dev/null
 check "without its key, a asks a peer" within 20000 has_logged '-> opening' $((failovers + 1))
