@@ -390,26 +390,21 @@ judge_fence(struct check *k, const struct config_lun *l, const struct found *d)
         check_proof(k, l, &d->array);
 }
 
-/* Linux's target and SPDK always report a cache, and flush the whole device below
- * the namespace. */
 static void
 judge_cache(struct check *k, const struct config_lun *l, const struct found *d)
 {
     if (!d->cached || strcmp(d->array.vendor, "NVMe") != 0)
         return;
-    if (quirk_is_linux_nvme(&d->array) || quirk_is_spdk(&d->array))
+    if (quirk_flush_is_partial(&d->array))
+        check_add(k, CHECK_NOTE, l->name,
+                  "If writes are slow, disable the cache on the array.",
+                  "%s has a volatile write cache, so each write gets FUA.",
+                  l->device);
+    else
         check_add(k, CHECK_NOTE, l->name, "",
                   "%s reports a volatile write cache. On this target a flush "
                   "covers the writes of all hosts, as a failover requires.",
                   l->device);
-    else
-        check_named(
-            k, "write-cache", CHECK_WARNING, l->name,
-            "Disable the cache on the array, or ask the vendor whether a "
-            "flush covers all controllers.",
-            "%s has a volatile write cache. A flush after a failover may "
-            "miss earlier writes.",
-            l->device);
 }
 
 static void

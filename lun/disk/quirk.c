@@ -95,6 +95,13 @@ quirk_is_spdk(const struct lun_array *names)
 }
 
 bool
+quirk_flush_is_partial(const struct lun_array *names)
+{
+    return strcmp(names->vendor, "NVMe") == 0 && !quirk_is_linux_nvme(names) &&
+           !quirk_is_spdk(names);
+}
+
+bool
 quirk_nvme_no_abort(const struct lun_array *names)
 {
     char *dot;

@@ -68,6 +68,13 @@ bool quirk_is_lio(const char *vendor, const char *id);
     "single session of a host"
 #define QUIRK_LIO_ADVICE "log in with open-iscsi, and name the multipath device"
 
+/* quirk_flush_is_partial - may a flush miss the writes of another controller?  NVMe
+ * allows that.  Linux's target and SPDK flush the whole device below the namespace.
+ *
+ * source:  NVMe Base Specification, "Flush command"
+ */
+bool quirk_flush_is_partial(const struct lun_array *names);
+
 /* quirk_nvme_no_abort - is it Linux's NVMe target before 7.3, by its default
  * model name?
  *

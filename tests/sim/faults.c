@@ -68,7 +68,7 @@ count(const struct fault *f, struct host *h, int change)
         keys_set_foreign(h->faults[FOREIGN_KEY] > 0);
     if (f->kind == CACHE && change < 0) /* the array empties it */
         for (unsigned lun = 0; lun < site.luns; lun++)
-            data_flush(lun);
+            data_flush(lun, NULL);
     array_changed();
 }
 

@@ -47,6 +47,13 @@ is_shared_flush_error(const struct vm_request *r)
     return failures && v->flush_errors <= failures + repeats;
 }
 
+/* On NVMe its own host adds FUA, unless the target flushes for all controllers. */
+static bool
+may_have_fua(const struct request *q)
+{
+    return (q->flags & LUN_FUA) || (site.transport == NVME && !site.spdk);
+}
+
 /* A write with FUA ends with a flush if Linux may have removed that flag. */
 static bool
 has_met_failed_flush(const struct vm_request *r)
@@ -54,7 +61,7 @@ has_met_failed_flush(const struct vm_request *r)
     const struct host *own = r->vm->plugin->host;
     uint64_t senders = judge_carriers(own);
 
-    if (r->request.flags & LUN_FUA)
+    if (may_have_fua(&r->request))
         senders |= own->bit;
     EACH_HOST(h) {
         if ((senders & h->bit) &&
@@ -109,7 +116,7 @@ is_true_error(const struct vm_request *r, int error)
     if (q->op == LUN_WRITE)
         return has_met_failed_flush(r);
     /* A zero or trim with FUA ends with a flush, and a proxy adds FUA. */
-    return r->stamp.zeroes && ((q->flags & LUN_FUA) || judge_carriers(h)) &&
+    return r->stamp.zeroes && (may_have_fua(q) || judge_carriers(h)) &&
            judge_count(h->bit | judge_carriers(h), r->vm->volume->lun,
                        FLUSH_FAILED) &&
            story_count(BIT(BAD_FLUSH), ANY_HOST, r->began);

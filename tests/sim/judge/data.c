@@ -197,11 +197,15 @@ data_write(const struct task *t)
 }
 
 void
-data_flush(unsigned lun)
+data_flush(unsigned lun, const struct host *only)
 {
     EACH_VM(v) {
-        for (size_t i = 0; i < CELLS && v->volume->lun == lun; i++)
-            v->volume->cells[i].durable = v->volume->cells[i].stored;
+        for (size_t i = 0; i < CELLS && v->volume->lun == lun; i++) {
+            struct cell *c = &v->volume->cells[i];
+
+            if (!only || c->writer == only)
+                c->durable = c->stored;
+        }
     }
 }
 

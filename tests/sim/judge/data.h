@@ -75,7 +75,8 @@ void data_forward(const struct service *proxy, uint64_t offset, uint64_t count,
 /* The array's side. */
 void data_read(struct stamp *s);
 void data_write(const struct task *t);
-void data_flush(unsigned lun);
+/* only: the host whose writes it covers; or NULL for all */
+void data_flush(unsigned lun, const struct host *only);
 
 /* The VM's side: a request begins, and has succeeded. */
 void data_begin(struct vm_request *r);

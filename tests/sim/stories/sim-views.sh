@@ -42,4 +42,8 @@ check "it waits for its only peer's restart" \
 check "it leaves a peer that has become read-only" \
     holds 'failovers == 2 && fences == 0 && wait < 3' "${site[@]}" \
     story='redirect:1+12 protect@1+2 rescan:2@2'
+check "a flush after a failover is true although NVMe's covers only its own controller" \
+    holds 'failovers >= 1' seeds=4 transport=nvme cache=yes think_ms=20 bulk=no zeroes=no story='redirect:1@1+3'
+check "zeroes there end with a flush, whose failure the VM gets" \
+    holds '!failovers' seeds=3 transport=nvme cache=yes think_ms=30 bulk=no story=bad-flush+4
 tap_end

@@ -391,9 +391,9 @@ test_write_cache_on_nvme_is_reported(void **state)
     lun.fence = CONFIG_FENCE_DRAIN;
     device.facts.view.cache = VIEW_CACHE_VOLATILE;
     namespace = (struct lun_array){"NVMe", "OTHER", "1"};
-    assert_resets("warning", "volatile write cache");
+    assert_resets("note", "each write gets FUA");
     strcpy(namespace.product, "Linux");
-    assert_resets("note", "volatile write cache");
+    assert_resets("note", "covers the writes of all hosts");
 }
 
 static void
