@@ -101,7 +101,7 @@ static const struct command {
      .help = {"[LUN]", "stop serving peers", "drain", NULL}},
     {"undrain", ctl_order_undrain, 0, 1, PROCESSES, false,
      .help = {"[LUN]", "resume serving peers", "undrain", NULL}},
-    {"can-host", ctl_can_host, 0, 1, RUNDIR | LUN, true,
+    {"can-host", ctl_can_host, 0, 1, PROCESSES | LUN, true,
      .help = {"[HOST]", "fail if the host's last route is shutting down",
               "can-host h2 --lun vmstore", NULL}},
     {"reload", ctl_order_reload, 0, 1, PLUGINS, false,

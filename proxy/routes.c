@@ -36,13 +36,14 @@ ready_peers(const json_t *peers)
 static bool
 add_plugin(json_t *plugins, const json_t *status)
 {
-    const json_t *verdict =
-        json_object_get(json_object_get(status, "lun_status"), "verdict");
-    json_auto_t *plugin = json_pack(
-        "{s{sO?} s{s{sO?}} so}", "route", "phase",
-        json_object_get(json_object_get(status, "route"), "phase"),
-        "lun_status", "verdict", "state", json_object_get(verdict, "state"),
-        "peers", ready_peers(json_object_get(status, "peers")));
+    const json_t *lun = json_object_get(status, "lun_status");
+    const json_t *verdict = json_object_get(lun, "verdict");
+    json_auto_t *plugin =
+        json_pack("{s{sO?} s{sO? s{sO?}} so}", "route", "phase",
+                  json_object_get(json_object_get(status, "route"), "phase"),
+                  "lun_status", "id", json_object_get(lun, "id"), "verdict",
+                  "state", json_object_get(verdict, "state"), "peers",
+                  ready_peers(json_object_get(status, "peers")));
 
     for (size_t i = 0; i < json_array_size(plugins); i++)
         if (json_equal(json_array_get(plugins, i), plugin))

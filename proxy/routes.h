@@ -10,7 +10,7 @@
  *
  *   {"lun", "silent": how many plugins do not answer,
  *    "locked": a process may hold the LUN's lock, also one that has exited,
- *    "plugins": [{"route": {"phase"}, "lun_status": {"verdict": {"state"}},
+ *    "plugins": [{"route": {"phase"}, "lun_status": {"id", "verdict": {"state"}},
  *                 "peers": [{"host", "state"}]}]}
  *
  * A plugin has these fields of its /status, with only the peers that are ready.

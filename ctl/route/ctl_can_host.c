@@ -75,10 +75,49 @@ leaving_route(const struct config *c, const json_t *plugin, json_t *staying)
     return leaving;
 }
 
+/* Why VMs would stall there, or NULL.  The caller frees it. */
+static char *
+find_stall(const struct ctl *c, const struct config_host *host,
+           const json_t *answers)
+{
+    json_auto_t *staying = json_array();
+
+    JSON_EACH(plugin, answers) {
+        const struct config_lun *l =
+            config_lun(c->config, field_text(plugin, "lun"));
+        const char *peer = l && (!c->lun || strcmp(c->lun, l->name) == 0)
+                               ? leaving_route(c->config, plugin, staying)
+                               : NULL;
+
+        if (peer)
+            return text_format(
+                "VMs would stall on %s: its last route to LUN %s "
+                "is through %s, which is shutting down",
+                host->name, l->name, peer);
+    }
+    return NULL;
+}
+
+static int
+print_json(const json_t *answers, const char *stall)
+{
+    json_t *plugins = json_array();
+
+    JSON_EACH(plugin, answers)
+        json_array_append_new(
+            plugins,
+            json_pack("{s:s, s:s, s:s}", "lun", field_text(plugin, "lun"), "id",
+                      field_text(json_object_get(plugin, "lun_status"), "id"),
+                      "phase",
+                      field_text(json_object_get(plugin, "route"), "phase")));
+    return ctl_dump(
+        stdout, json_pack("{s:s?, s:o}", "reason", stall, "plugins", plugins),
+        JSON_INDENT(2));
+}
+
 int
 ctl_can_host(struct ctl *c)
 {
-    json_auto_t *staying = json_array();
     json_auto_t *answers = NULL;
     const char *name = c->nargs > 0 ? c->args[0] : NULL;
     const struct config_host *host;
@@ -93,19 +132,11 @@ ctl_can_host(struct ctl *c)
     answers = ask_plugins(c, host);
     if (json_array_size(answers) == 0)
         return ctl_fail(c, "no status of %s", host->name);
-    JSON_EACH(plugin, answers) {
-        const struct config_lun *l =
-            config_lun(c->config, field_text(plugin, "lun"));
-        const char *peer = l && (!c->lun || strcmp(c->lun, l->name) == 0)
-                               ? leaving_route(c->config, plugin, staying)
-                               : NULL;
+    TEXT *stall = find_stall(c, host, answers);
 
-        if (peer) {
-            printf("VMs would stall on %s: its last route to LUN %s is "
-                   "through %s, which is shutting down\n",
-                   host->name, l->name, peer);
-            return CTL_NOT_AS_WANTED;
-        }
-    }
-    return CTL_AS_WANTED;
+    if (c->json && print_json(answers, stall) < 0)
+        return CTL_CANNOT;
+    if (!c->json && stall)
+        puts(stall);
+    return stall ? CTL_NOT_AS_WANTED : CTL_AS_WANTED;
 }

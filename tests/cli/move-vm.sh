@@ -72,21 +72,18 @@ check_fails "an unknown VM" "failed to get domain" deploy/detour-move-vm \
     --config "$dir/conf" --connect test:///default nobody b
 check_fails "two VMs" "unexpected argument b" move "$url" "$(session 1)" other
 
-# reports HOST IDENTITY
-reports() {
-    echo '{"host": "'"$1"'", "answer": {"processes": [{"lun": "vmstore",
-        "answer": {"lun_status": {"id": "'"$2"'"}}}]}}'
-}
-
 # back STATE-OF-B STATE-OF-C DESTINATION [IDENTITY-ON-B] - the exit status and the
 # number of warnings, with a detourctl that reports those states.
 back() {
     mkdir -p "$dir/reports"
     cat >"$dir/reports/detourctl" <<END
 #!/bin/bash
-[[ \${!#} == cluster ]] || exec $(command -v detourctl) "\$@"
-echo '{"luns": [{"lun": "vmstore", "hosts": {"b": {"state": "$1"}, "c": {"state": "$2"}}}],
-    "hosts": [$(reports a 1), $(reports b "${4-1}")]}'
+# Anybody can forge the answer of detour-health.
+[[ \${!#} != cluster ]] || exec echo '{"luns": [{"lun": "vmstore", "hosts": {"b": {"state": "local"}}}]}'
+[[ " \$* " == *" can-host "* ]] || exec $(command -v detourctl) "\$@"
+case \${!#} in a) set local 1 ;; b) set $1 ${4-1} ;; c) set $2 1 ;; esac
+[[ \$1 != off ]] || exit 2
+printf '{"plugins": [{"lun": "vmstore", "phase": "%s", "id": "%s"}]}' "\$@"
 END
     chmod +x "$dir/reports/detourctl"
     move "$url" "$socket" --back &>/dev/null

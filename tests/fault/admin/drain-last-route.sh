@@ -67,6 +67,10 @@ check_fails "but not while b shuts down" "$leaving" migrate
 PVE_MIGRATED_FROM=b check_fails "nor under Proxmox VE" "$leaving" hook pre-start
 check_fails "b knows that too" "$leaving" on b can-host a --lun disk
 check "a host with paths takes VMs" on c can-host
+plugin_of() { on b can-host "$1" --json | jq -r ".plugins[0].$2"; }
+is "a script gets another host's route" "$(plugin_of a phase) $(plugin_of c phase)" "redirected local"
+is "and the LUN's identity there" "$(plugin_of c id)" \
+    "$(on c status --json | jq -r 'first(.processes[].answer.lun_status.id | strings)')"
 
 check_fails "a wait for another route ends" "the VMs of a would stall" on b drain --wait 1s
 lab_start drain b "$BUILD/detourctl" --config "$LAB_DIR/b/detour.conf" drain --wait 5m
