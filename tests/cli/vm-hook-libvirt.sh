@@ -68,6 +68,12 @@ hostname "$HOST"
 getent passwd libvirt-qemu || useradd --no-create-home libvirt-qemu
 mkdir -p /etc/libvirt/hooks/qemu.d
 cp "$DIR/$HOST/hook" /etc/libvirt/hooks/qemu.d/detour
+install /dev/stdin /etc/libvirt/hooks/qemu.d/before <<HOOK
+#!/bin/sh
+cat >/dev/null
+[ ! -p $DIR/$HOST/interrupt ] || : >$DIR/$HOST/interrupt
+while [ -p $DIR/$HOST/interrupt ]; do sleep 0.1; done
+HOOK
 cat >/etc/libvirt/libvirtd.conf <<CONF
 auth_unix_rw = "none"
 unix_sock_group = "root"
@@ -138,6 +144,20 @@ check "the next start still waits" refused b
 on b undefine vm7
 check "an offline migration succeeds" migrate --offline --persistent
 check "the next start waits too" refused b
+
+# A second hook ends the client while libvirt prepares the migration.
+interrupted_migration() {
+    mkfifo "$dir/b/interrupt"
+    virsh --connect "$(uri a)" migrate vm7 --offline --persistent --desturi "$(uri b)" &
+    timeout 60 cat "$dir/b/interrupt" && kill -KILL $!
+    wait $!
+    mv "$dir/b/interrupt" "$dir/b/fifo"
+}
+interrupted_migration &>/dev/null
+check_fails "after an interrupted one, the next start fails" 'taken for a migration|h2 has left writes' \
+    on b start vm7
+is "and leaves the VM stopped" "$(on b domstate vm7)" "shut off"
+check "the one after it waits" refused b
 
 check "h2 is silent: the VM still migrates live" migrate --live
 is "and runs there" "$(on b domstate vm7)" running
