@@ -230,14 +230,16 @@ say_lose(const struct say *s)
 
     if (strcmp(s->args[0], "attentions") == 0) {
         TAILQ_FOREACH(n, &s->a->nexuses, link)
-            n->nattentions = n->talk ? n->nattentions : 0;
+            if (s->args[1][0] ? fnmatch(s->args[1], n->initiator, 0) == 0
+                              : !n->talk)
+                n->nattentions = 0;
         return NULL;
     }
     if (v && strcmp(s->args[0], "cache") == 0)
         return volume_lose_cache(v) ? "the file fails" : NULL;
     if (!v || strcmp(s->args[0], "keys") != 0 ||
         (s->args[1][0] && !read_number(s->args[1], 16, UINT64_MAX, &key)))
-        return "wanted: attentions, cache, or keys [KEY]";
+        return "wanted: attentions [INITIATOR], cache, or keys [KEY]";
     reserve_forget(&v->reserve, key);
     return NULL;
 }

@@ -229,26 +229,22 @@ async def key_lost(w: World, v: Host, dice: Random) -> None:
     await trap.spring(8)
 
 
-async def fail_over_behind_register(w: World, v: Host, port: int,
-                                    log_in: Callable[[], Coroutine[Any, Any, None]]) -> None:
+@episode(cards=2, kernel=False, overlaps=[])
+async def late_register(w: World, v: Host, dice: Random) -> None:
     """A new session's REGISTER hangs in the SAN, and arrives after the host was fenced."""
-    vms = w.on(v)
+    port, vms = dice.randint(1, 2), w.on(v)
     trap = Trap(w, vms)
     await w.park(vms)
     w.array.say(*(f"rule name=trap op=pr-out sa={action} port={port} {v.initiator} hold=wire"
                   for action in (0, 6)))
-    await log_in()
+    await w.drop_sessions(v, (f"san{port}",))
     await until(lambda: w.array.held("trap") >= 2, 3, 0.005)  # the plugin's and the proxy's
     w.array.say("forget trap")
     await trap.watch()
     await w.cut(v, PATHS)
-    await trap.spring()
-
-
-@episode(cards=2, kernel=False, overlaps=[])
-async def late_register(w: World, v: Host, dice: Random) -> None:
-    port = dice.randint(1, 2)
-    await fail_over_behind_register(w, v, port, lambda: w.drop_sessions(v, (f"san{port}",)))
+    await trap.wait(20)
+    # The reset's unit attention would stop the REGISTER, unless a read before it gets that.
+    w.array.say(f"lose attentions *:{v.name}", "release trap")
 
 
 @episode(overlaps=[])

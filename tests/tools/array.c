@@ -23,7 +23,8 @@
  *   map LUN VOLUME [ASC/ASCQ]   another volume behind a LUN (0: none), and the
  *                            unit attention that tells it
  *   grow [LUN]               to its file's new size, with a unit attention
- *   lose attentions          those of initiators that are not logged in
+ *   lose attentions [INITIATOR]   those of a glob, or else of initiators that
+ *                            are not logged in
  *   lose cache               what was written to LUN 1 and not flushed
  *   lose keys [KEY]          registrations of LUN 1, without a word
  *   port N STATE             asymmetric access: 0 optimized, 1 not, 2 standby,
