@@ -145,7 +145,18 @@ on b undefine vm7
 check "an offline migration succeeds" migrate --offline --persistent
 check "the next start waits too" refused b
 
-# A second hook ends the client while libvirt prepares the migration.
+check "h2 is silent: the VM still migrates live" migrate --live
+is "and runs there" "$(on b domstate vm7)" running
+back() { on b migrate vm7 --live --desturi "$(uri a)" --migrateuri "unix://$dir/migration"; }
+check "and back" back
+on a metadata vm7 urn:example --key other --set '<note>kept</note>' --live >/dev/null
+check "and there again, with metadata of its own" migrate --live --persistent
+check "which it keeps" grep kept <(on b metadata vm7 urn:example)
+check "it is killed" on b destroy vm7
+check "and does not start anew there" refused b
+
+# A second hook ends the client while libvirt prepares the migration.  libvirt then
+# refuses further ones.
 interrupted_migration() {
     mkfifo "$dir/b/interrupt"
     virsh --connect "$(uri a)" migrate vm7 --offline --persistent --desturi "$(uri b)" &
@@ -158,14 +169,4 @@ check_fails "after an interrupted one, the next start fails" 'taken for a migrat
     on b start vm7
 is "and leaves the VM stopped" "$(on b domstate vm7)" "shut off"
 check "the one after it waits" refused b
-
-check "h2 is silent: the VM still migrates live" migrate --live
-is "and runs there" "$(on b domstate vm7)" running
-back() { on b migrate vm7 --live --desturi "$(uri a)" --migrateuri "unix://$dir/migration"; }
-check "and back" back
-on a metadata vm7 urn:example --key other --set '<note>kept</note>' --live >/dev/null
-check "and there again, with metadata of its own" migrate --live --persistent
-check "which it keeps" grep kept <(on b metadata vm7 urn:example)
-check "it is killed" on b destroy vm7
-check "and does not start anew there" refused b
 tap_end
