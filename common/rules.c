@@ -42,6 +42,7 @@ static const char *const names[RULE_COUNT] = {
     [RULE_PEER_ABORT] = "peer-abort",
     [RULE_DEVICE_LOCKS] = "device-locks",
     [RULE_BOOTED_CLIENT] = "booted-client",
+    [RULE_RETIRE] = "retire",
 };
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;

@@ -93,6 +93,8 @@ enum rule {
     /* "booted-client": a VM waits for the fence of a silent peer that has carried
      * the writes of a host that has booted since */
     RULE_BOOTED_CLIENT,
+    /* "retire": a host that has marked a clean stop takes a new key before it writes */
+    RULE_RETIRE,
     RULE_COUNT
 };
 

@@ -24,7 +24,7 @@
 #define HOLDS_OWN     "the array may still hold its last writes"
 #define HOLDS_CARRIED "the array may still hold writes that it has carried"
 #define OR_FORCE                                                               \
-    "or power that host off, wait for the array's command timeout, and run "   \
+    "or power that host off, wait ten minutes, and run "                       \
     "detourctl gone --any --force"
 
 /* A LUN with targets. */

@@ -44,12 +44,19 @@ key_newest(const uint64_t *keys, size_t n, unsigned cluster, unsigned host)
     return newest;
 }
 
+static bool
+is_retired(const uint64_t *keys, size_t n, uint64_t key)
+{
+    return key_is_ordinary(key) && (key_among(keys, n, key_stopped(key, 1)) ||
+                                    key_among(keys, n, key_stopped(key, 2)));
+}
+
 bool
 key_may_write(const uint64_t *keys, size_t n, unsigned cluster, unsigned host)
 {
     for (size_t i = 0; i < n; i++)
         if (key_newest(&keys[i], 1, cluster, host) &&
-            !key_among(keys, n, key_stopped(keys[i])))
+            !is_retired(keys, n, keys[i]))
             return true;
     return false;
 }

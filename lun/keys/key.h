@@ -14,7 +14,9 @@
 /* New epochs stay below this bit.  Those of earlier releases can pass it. */
 #define KEY_TWIN_BIT 0x400000u
 
-constexpr uint64_t KEY_SESSION_BITS = 0x800000 | KEY_TWIN_BIT;
+/* No release's epochs have come near this bit. */
+constexpr uint64_t KEY_STOP_BIT = 0x800000;
+constexpr uint64_t KEY_SESSION_BITS = KEY_STOP_BIT | KEY_TWIN_BIT;
 
 struct key {
     unsigned cluster; /* 0 to 4095 */
@@ -80,15 +82,18 @@ key_standing(const uint64_t *keys, size_t n, uint64_t key)
     return key_among(keys, n, key_twin(key)) ? key_twin(key) : 0;
 }
 
-/* key_stopped - what a host registers beside key when it has stopped with no
- * write in flight.  It takes a new key before it writes again. */
+/* key_stopped - the mark of a clean stop, which replaces one of so many registrations
+ * of key.  All writes of the host are over, and it takes a new key before the next.
+ *
+ * Both forms are ordinary keys.  0.6.0 knows only that for several registrations, which
+ * is a mark only beside key.  It would reset the LUN for any other pair of keys. */
 static inline uint64_t
-key_stopped(uint64_t key)
+key_stopped(uint64_t key, size_t registrations)
 {
-    return key ^ 0x200000;
+    return registrations > 1 ? key ^ 0x200000 : key | KEY_STOP_BIT;
 }
 
-/* key_may_write - has the host a key among these n, other than such pairs? */
+/* key_may_write - has the host a key among these n that is no mark, and has none? */
 bool key_may_write(const uint64_t *keys, size_t n, unsigned cluster,
                    unsigned host);
 

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "health/judge/fields.h"
+#include "lun/keys/key.h"
 #include "lun/paths/report.h"
 
 /* Reads fields, and remembers the first that is missing or has another type. */
@@ -235,14 +236,24 @@ gone_share_carrier(const struct gone_share *s, const char *peer)
 
 /* ---- what it knows about hosts to fence ---------------------------------- */
 
+/* The mark of a clean stop must not pass for a later key than those that follow it. */
+static double
+unmarked(double epoch)
+{
+    return epoch >= KEY_STOP_BIT ? epoch - KEY_STOP_BIT : epoch;
+}
+
 static void
 read_host(struct reader *r, const json_t *o, struct gone_report_host *h)
 {
+    double last = read_optional(r, o, "last", 0);
+
     h->key = read_flag(r, o, "key");
     h->fenced = read_flag(r, o, "fenced");
     h->off = field_true(o, "off");
-    h->aborted = read_optional(r, o, "aborted", 0);
-    h->last = read_optional(r, o, "last", 0);
+    h->aborted = unmarked(read_optional(r, o, "aborted", 0));
+    h->last = unmarked(last);
+    h->stopped = last != h->last ? h->last : 0;
     h->alive_s = read_optional(r, o, "alive_s", INFINITY);
     h->heard_s = read_optional(r, o, "heard_s", INFINITY);
     h->unfinished_s = read_optional(r, o, "unfinished_s", INFINITY);

@@ -110,7 +110,7 @@ struct gone_report {
     bool knows_targets; /* otherwise it is unable, and reports nothing else */
     struct gone_report_host {
         bool key, fenced, off;
-        double aborted, last; /* epochs; 0: none */
+        double aborted, last, stopped; /* epochs; 0: none */
         double heard_s, alive_s, unfinished_s;
     } hosts[LUN_MEMBERS_MAX];
     enum gone_fence_state fence; /* the last one of these hosts */

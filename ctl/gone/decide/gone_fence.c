@@ -19,6 +19,7 @@ struct facts {
     double heard_s, alive_s, unfinished_s;
     double aborted; /* the last epoch whose abort has completed */
     double last;    /* on NVMe, the last one that it was recently seen with */
+    double stopped; /* and the last one that it has marked at a clean stop */
 };
 
 static const struct gone_report *
@@ -73,6 +74,7 @@ facts_of(const struct gone_view *v, size_t fencer, size_t target)
         f.heard_here |= i == v->self && h->heard_s < v->quiet_s;
         f.aborted = MAX(f.aborted, h->aborted);
         f.last = MAX(f.last, h->last);
+        f.stopped = MAX(f.stopped, h->stopped);
         f.alive_s = MIN(f.alive_s, h->alive_s);
         f.fenced |= h->fenced;
         f.heard_s = MIN(f.heard_s, h->heard_s);
@@ -123,7 +125,7 @@ is_in_doubt(const struct gone_target *t, const struct facts *f, double fence_s)
         return false;
     if (t->cause == GONE_STUCK)
         return (t->blocks || t->epoch > 0) && t->idle_s < fence_s;
-    return f->last > f->aborted;
+    return f->last > MAX(f->aborted, f->stopped);
 }
 
 /* The named hosts that cannot have sent a write since the last fence. */

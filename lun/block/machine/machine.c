@@ -160,7 +160,6 @@ hear_reading(struct key_machine *m, const struct key_event *ev)
     } else if (m->state == KEY_IDLE) {
         m->listing = *ev->listing;
         key_table_follow(&m->table, ev->paths);
-        m->most_disks = MAX(m->most_disks, m->table.n);
         m->check_due = key_path_has_returned(m);
     }
 }
@@ -231,28 +230,33 @@ key_machine_event(struct key_machine *m, const struct key_event *ev)
 
 /* ---- steps --------------------------------------------------------------- */
 
-/* The mark takes one path, and the key must stay on another, because it may hold
- * the reservation.  A host with one registration removes that instead, if the LUN is
- * not reserved. */
+/* The key stays registered, because it may hold the reservation.  One working path
+ * that has it takes the mark.  A lost path has no write, or that would still be held
+ * or in doubt (lun/block/io/hold.h). */
 static void
 stopping(struct key_machine *m, const struct key_step *s)
 {
-    const struct key_table *t = &m->table;
-    bool possible = !s->error && t->n >= MAX(1, m->most_disks) &&
-                    key_table_count(t, KEY_LINK_UP) == t->n;
-    bool leaves = t->n == 1;
+    const struct key_listing *l = &m->listing;
+    const struct key_path *p = nullptr;
 
-    if (possible && !s->done) {
+    if (!s->done && key_table_count(&m->table, KEY_LINK_UP) > 0) {
         m->action = (struct key_action){.what = KEY_DO_RETIRE,
-                                        .options = leaves ? KEY_LEAVE : 0,
                                         .deadline_ms = m->deadline_ms};
-    } else if (possible && s->done == KEY_DO_RETIRE) {
-        key_command(m, KEY_DO_CHANGE, t->paths[0].name, s->r->listing.key,
-                    leaves ? 0 : key_stopped(s->r->listing.key));
-    } else {
-        m->wish = KEY_WANTS_NOTHING;
-        key_enter(m, KEY_IDLE);
+        return;
     }
+    if (s->done == KEY_DO_RETIRE && !s->error) {
+        m->listing = s->r->listing;
+        p = key_visit(m, KEY_LINK_UP, KEY_ANY);
+    } else if (s->done == KEY_DO_CHANGE && s->error == -EBADE) {
+        p = key_visit(m, KEY_LINK_UP, KEY_ANY);
+    }
+    if (p) {
+        key_command(m, KEY_DO_CHANGE, p->name, l->key,
+                    key_stopped(l->key, l->with_key));
+        return;
+    }
+    m->wish = KEY_WANTS_NOTHING;
+    key_enter(m, KEY_IDLE);
 }
 
 static void

@@ -113,7 +113,6 @@ begin_reading(struct key_machine *m, const struct key_step *s)
         key_finish(m, s, -ENOKEY);
         return;
     }
-    m->most_disks = MAX(m->most_disks, m->table.n);
     /* What was admitted before a failed write stays refused, with any key. */
     if (m->debt.causes & KEY_OWES_OLD_KEY) {
         m->renumber = true;
@@ -283,7 +282,6 @@ adopt(struct key_machine *m)
     m->key = m->listing.key;
     m->registration = LUN_REGISTERED;
     m->search = (struct key_search){.fail_again_ms = m->search.fail_again_ms};
-    m->most_disks = m->table.n;
     find_keyless_paths(m);
 }
 

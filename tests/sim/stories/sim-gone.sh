@@ -34,15 +34,26 @@ for array in aborts=answered aborts=silent; do
 done
 check "the last host starts VMs when all others have shut down" \
     holds '!refused && start < 0.6 && !fences' "${site[@]}" "${COSTLY[@]}" story='shutdown:2,3+30 start-vm:1@15'
-check "a start does not wait for a host in maintenance" \
-    holds 'start < 0.6 && !fences && others < 0.2' "${site[@]}" story='shutdown:3+30 start-vm:1@12'
 for array in transport=scsi transport=nvme paths=1; do
     for reserve in auto manual; do
-        check "$array, reserve=$reserve: a host in maintenance blocks no start" \
-            holds '!refused && start < 3.5 && others < 0.2 && !resets' "${site[@]}" $array reserve=$reserve \
+        check "$array, reserve=$reserve: a start neither waits for a host in maintenance nor fences it" \
+            holds '!refused && start < 0.6 && others < 0.2 && !fences && !resets' "${site[@]}" $array reserve=$reserve \
             story='shutdown:3+30 start-vm:1@10 start-vm:2@18'
     done
+    check "$array: a host that has returned from a clean stop is fenced when it dies" \
+        holds '!stale && fences >= 1' "${site[@]}" $array \
+        story='stop-plugin:3+4 stop-proxy:3+4 start-vm:1@2 cut:3@10+20 vanish:3@10.5+20'
+    check "$array: a stop with a write in the array is not marked as clean" \
+        holds '!stale && fences >= 1' "${site[@]}" $array "${HASTY[@]}" settles=no \
+        story='isolate:3+16 cut:3+9 stop-plugin:3@5+30 stop-proxy:3@5+30 vanish:3@16+20'
 done
+for array in transport=scsi transport=nvme initiator=fc; do
+    check "$array: a start does not wait for a host that had lost a path before its shutdown" \
+        holds '!refused && start < 0.6 && !resets' "${site[@]}" $array story='unplug:3/0+60 shutdown:3@20+30 start-vm:1@32'
+done
+check "or for one whose lost path still has its key" \
+    holds 'start < 0.6 && !fences' "${site[@]}" "${HASTY[@]}" \
+    story='stop-plugin:3+40 unplug:3/0@1+40 shutdown:3@10+30 start-vm:1@27'
 check "without a reservation, a host that is off is fenced once, and then blocks no start" \
     holds '!stale && !refused && fences == 1 && start < 4.5' "${site[@]}" reserve=manual \
     story='cut:3+30 death:3@0.5+30 start-vm:1@18'

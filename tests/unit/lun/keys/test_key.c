@@ -91,6 +91,31 @@ test_key_newest_of_a_host(void **state)
     assert_int_equal(key_newest(keys, 0, 1, 2), 0);
 }
 
+static bool
+may_write(uint64_t first, uint64_t second)
+{
+    const uint64_t keys[] = {first, second};
+
+    return key_may_write(keys, 2, 1, 2);
+}
+
+static void
+test_key_mark_covers_only_itself_and_its_own_key(void **state)
+{
+    const uint64_t key = key_pack((struct key){1, 2, 5});
+
+    (void)state;
+    assert_false(may_write(key_stopped(key, 1), 0));
+    assert_false(may_write(key_stopped(key, 1), key));
+    assert_false(may_write(key_stopped(key, 2), key));
+    assert_true(may_write(key, 0));
+    assert_true(may_write(key_stopped(key, 2), 0));
+    assert_true(may_write(key_stopped(key, 1), key + 2));
+    assert_true(may_write(key_twin(key), 0));
+    assert_true(may_write(key_of_session(key), 0));
+    assert_true(key_is_ordinary(key_stopped(key, 1)));
+}
+
 int
 main(void)
 {
@@ -101,6 +126,7 @@ main(void)
         cmocka_unit_test(test_key_of_others_is_left_alone),
         cmocka_unit_test(test_key_epochs_go_round_without_zero),
         cmocka_unit_test(test_key_newest_of_a_host),
+        cmocka_unit_test(test_key_mark_covers_only_itself_and_its_own_key),
     };
 
     return cmocka_run_group_tests_name("key", tests, NULL, NULL);

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "ctl/gone/decide/gone_fence.h"
+#include "lun/keys/key.h"
 
 /* The question is 3 s old.  Members 0 and 1 can fence, and see the key of one
  * silent host.  Aborts are cheap. */
@@ -385,6 +386,21 @@ test_key_that_nvme_has_lost_is_no_fence(void **state)
     assert_false(gone_fence_decide(parsed()).keyless);
 }
 
+/* Proxy 1 has lost its paths, and with them its view of the keys. */
+static void
+test_clean_stop_on_nvme_covers_no_later_key(void **state)
+{
+    (void)state;
+    knows(0, "key", json_false());
+    knows(0, "last", json_integer(KEY_STOP_BIT + 7));
+    knows(1, "last", json_integer(7));
+    assert_false(gone_fence_decide(parsed()).keyless);
+    knows(1, "last", json_integer(9));
+    assert_true(gone_fence_decide(parsed()).keyless);
+    knows(1, "aborted", json_integer(KEY_STOP_BIT + 7));
+    assert_true(gone_fence_decide(parsed()).keyless);
+}
+
 static void
 test_refusal_delays_no_host_that_proves_its_life(void **state)
 {
@@ -515,6 +531,7 @@ main(void)
         T(test_no_time_replaces_a_fence),
         T(test_quiesce_time_counts_from_the_report_that_a_host_is_off),
         T(test_key_that_nvme_has_lost_is_no_fence),
+        T(test_clean_stop_on_nvme_covers_no_later_key),
         T(test_refusal_delays_no_host_that_proves_its_life),
         T(test_without_a_reservation_only_hosts_that_are_off_are_aborted),
         T(test_lun_that_is_never_reserved_waits_for_no_fence),

@@ -198,7 +198,7 @@ test_conflict_on_lio_renews_all_registrations_but_the_holders(void **state)
     fail_a_write(l, EBADE);
     serves_with_new_key(l, fake.keys[1], 0, 0);
     assert_int_equal(fake.unregistered, 1 << 2);
-    assert_int_equal(key_stopped(fake.keys[2]), fake.keys[1]);
+    assert_int_equal(key_stopped(fake.keys[2], 2), fake.keys[1]);
 }
 
 static struct lun *
