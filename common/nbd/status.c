@@ -3,7 +3,7 @@
 #include "common/nbd/status.h"
 
 #include "common/nbd/nbd.h"
-#include "common/thread.h"
+#include "common/spare.h"
 
 static void
 reply(struct status_queue *q, const struct lun_extent *extents, int n)
@@ -26,6 +26,7 @@ find(void *opaque)
     struct lun_extent extents[REQUEST_EXTENTS];
 
     reply(q, extents, q->find(q->opaque, r->offset, r->count, extents, max));
+    sem_post(&q->returned);
     return NULL;
 }
 
@@ -47,7 +48,8 @@ start_first(struct status_queue *q)
     q->found = false;
     if (STAILQ_EMPTY(&q->asked) || reply_now(q))
         return;
-    q->has_thread = thread_start(&q->thread, find, q) == 0;
+    sem_init(&q->returned, 0, 0);
+    q->has_thread = spare_run(find, q) == 0;
     if (!q->has_thread)
         reply(q, NULL, 0);
 }
@@ -63,8 +65,10 @@ status_ask(struct status_queue *q, struct reply *p)
 void
 status_wait(struct status_queue *q)
 {
-    if (q->has_thread)
-        pthread_join(q->thread, NULL);
+    if (!q->has_thread)
+        return;
+    while (sem_wait(&q->returned) < 0)
+        ;
     q->has_thread = false;
 }
 

@@ -4,7 +4,7 @@
 #ifndef DETOUR_COMMON_NBD_STATUS_H
 #define DETOUR_COMMON_NBD_STATUS_H
 
-#include <pthread.h>
+#include <semaphore.h>
 #include <stdatomic.h>
 
 #include "common/nbd/outbox.h"
@@ -22,8 +22,8 @@ struct status_queue {
     void *opaque;
 
     struct outbox asked; /* the first one is being looked up */
-    pthread_t thread;
     bool has_thread;
+    sem_t returned; /* that thread's last use of the queue */
     atomic_bool found;
 };
 

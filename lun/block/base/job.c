@@ -9,12 +9,14 @@
 #include <string.h>
 
 #include "common/scoped.h"
+#include "common/spare.h"
 /* Callers of job_run enter from any thread; each running job has a detached
  * thread.  A thread stuck in the kernel cannot be ended, so that everything
  * it touches is its own: the copy of the argument and a reference on the
  * group. */
 struct job_group {
     unsigned max; /* fixed */
+    bool reuses;  /* fixed before the first job */
 
     pthread_mutex_t lock;
     pthread_cond_t moved; /* some job ended */
@@ -48,6 +50,12 @@ job_group_create(unsigned max)
     pthread_mutex_init(&g->lock, NULL);
     pthread_cond_init(&g->moved, NULL);
     return g;
+}
+
+void
+job_group_reuse_threads(struct job_group *g)
+{
+    g->reuses = true;
 }
 
 static void
@@ -105,7 +113,7 @@ start(struct job_group *g, struct job_call *r)
     pthread_mutex_unlock(&g->lock);
     if (err)
         return err;
-    err = thread_start(NULL, run, r);
+    err = g->reuses ? spare_run(run, r) : thread_start(NULL, run, r);
     if (err)
         put_group(g);
     return err;

@@ -27,6 +27,10 @@ struct job {
  */
 struct job_group *job_group_create(unsigned max);
 
+/* job_group_reuse_threads - for jobs in quick succession: common/spare.h.  Call it
+ * before the first job. */
+void job_group_reuse_threads(struct job_group *g);
+
 /* job_group_destroy - NULL is fine; stuck jobs end by themselves. */
 void job_group_destroy(struct job_group *g);
 

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "lun/block/io/io.h"
+#include "lun/block/io/io_impl.h"
 
 #define EXTENTS_MAX 64 /* in one answer */
 
@@ -94,7 +94,7 @@ block_extents(void *opaque, uint64_t offset, uint64_t count,
         device_put(args.device);
         return -EAGAIN;
     }
-    err = job_run(b->jobs, &j, deadline_ms);
+    err = job_run(b->io->extent_jobs, &j, deadline_ms);
     if (err)
         return err;
     memcpy(extents, args.extents, args.n * sizeof *extents);

@@ -6,10 +6,13 @@
 
 #include "lun/block/io/io_impl.h"
 
+static constexpr unsigned EXTENTS_STUCK_MAX = 8;
+
 int
 block_io_init(struct block *b)
 {
     struct block_io *io = calloc(1, sizeof *io);
+    int err;
 
     if (!io)
         return -ENOMEM;
@@ -19,7 +22,12 @@ block_io_init(struct block *b)
     pthread_cond_init(&io->worker_wanted, NULL);
     pthread_cond_init(&io->submitter_wanted, NULL);
     b->io = io;
-    return block_reaper_init(b);
+    err = block_reaper_init(b);
+    io->extent_jobs = job_group_create(EXTENTS_STUCK_MAX);
+    if (!io->extent_jobs)
+        return -ENOMEM;
+    job_group_reuse_threads(io->extent_jobs);
+    return err;
 }
 
 void
@@ -51,6 +59,7 @@ block_io_fini(struct block *b)
     if (io->reaper_wake >= 0)
         close(io->reaper_wake);
     block_async_fini(b);
+    job_group_destroy(io->extent_jobs);
     path_test_fini(&io->path_test);
     pthread_cond_destroy(&io->submitter_wanted);
     pthread_cond_destroy(&io->worker_wanted);

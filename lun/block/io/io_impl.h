@@ -23,6 +23,7 @@ struct block_list {
 
 struct block_io {
     int reaper_epoll, reaper_wake; /* fixed */
+    struct job_group *extent_jobs; /* fixed */
     struct hold hold;
     struct direct_flushes direct;
     struct path_test path_test;

@@ -6,16 +6,19 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
 #include "common/nbd/nbd.h"
 #include "common/nbd/status.h"
+#include "tests/unit/eventually.h"
 
 #define JOBS 3
 
 static sem_t may_answer, woken;
 static atomic_uint asked;
+static atomic_int finder; /* the thread of the last call */
 
 /* The second block cannot be told; the others are holes. */
 static int
@@ -25,6 +28,7 @@ find(void *opaque, uint64_t offset, uint64_t count, struct lun_extent *extents,
     (void)opaque;
     (void)max;
     asked++;
+    finder = gettid();
     sem_wait(&may_answer);
     extents[0] = (struct lun_extent){.count = count, .hole = true};
     return offset == 512 ? -ETIMEDOUT : 1;
@@ -115,6 +119,33 @@ test_status_that_is_known_needs_no_thread(void **)
     assert_int_equal(nbd_get32(replies[0] + 28), 0);
 }
 
+static int
+thread_of_a_request(void)
+{
+    sem_post(&may_answer);
+    sem_wait(&woken);
+    int thread = finder;
+
+    status_ask(&queue, status_take(&queue));
+    return thread;
+}
+
+static bool
+two_requests_share_a_thread(void)
+{
+    int first = thread_of_a_request();
+
+    return thread_of_a_request() == first;
+}
+
+static void
+test_status_starts_no_thread_for_each_request(void **)
+{
+    eventually(two_requests_share_a_thread());
+    sem_post(&may_answer);
+    status_wait(&queue);
+}
+
 int
 main(void)
 {
@@ -123,6 +154,8 @@ main(void)
             test_status_replies_in_order_and_calls_the_unknown_allocated,
             ask_all),
         cmocka_unit_test_setup(test_status_wait_starts_no_further_job, ask_all),
+        cmocka_unit_test_setup(test_status_starts_no_thread_for_each_request,
+                               ask_all),
         cmocka_unit_test(test_status_that_is_known_needs_no_thread),
     };
 
