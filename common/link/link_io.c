@@ -22,6 +22,8 @@
 
 /* 512 KiB at most; the leader's other work waits for them. */
 static constexpr unsigned TURN_RECORDS = 32;
+/* So many are written between two polls.  A write to a full socket does no harm. */
+static constexpr unsigned BLIND_RECORDS = 8;
 
 /* Whoever is the last to use w says that it has ended. */
 static void
@@ -191,6 +193,19 @@ ready_now(struct link *k)
     return fd.revents & ~(POLLIN | POLLOUT) ? 0 : fd.revents;
 }
 
+/* link_push ends a batch. */
+static void
+uncork(struct link *k)
+{
+    LOCKED(&k->lock, cork_locked(k, k->batching));
+}
+
+static bool
+is_writing(struct link *k)
+{
+    return nbd_aio_get_direction(k->nbd) & LIBNBD_AIO_DIRECTION_WRITE;
+}
+
 /* libnbd returns after each TLS record.  It must not be told of data that has not
  * come: it would then hold new commands back until some does. */
 int
@@ -210,10 +225,10 @@ link_transfer(struct link *k, short revents)
         }
         if (r == -1 || records == TURN_RECORDS)
             break;
-        revents = ready_now(k);
+        if (revents & POLLIN || records % BLIND_RECORDS == 0 || !is_writing(k))
+            revents = ready_now(k);
     }
-    if (corked) /* link_push ends a batch */
-        LOCKED(&k->lock, cork_locked(k, k->batching));
+    uncork(k);
     return r;
 }
 
@@ -241,6 +256,8 @@ begin(struct link *k, struct link_wait *w)
         link_lead_begin_locked(k, w);
         if (w->call->polled)
             batch_locked(k, w);
+        else if (w->call->command.op == LUN_WRITE)
+            cork_locked(k, 1);
     }
     return live;
 }
@@ -261,7 +278,7 @@ void
 link_start(struct link *k, struct link_call *call)
 {
     struct link_wait *w = calloc(1, sizeof *w);
-    const bool polled = call->polled;
+    const bool polled = call->polled, writes = call->command.op == LUN_WRITE;
     int64_t cookie;
 
     if (!w) {
@@ -275,6 +292,8 @@ link_start(struct link *k, struct link_call *call)
         return;
     }
     cookie = issue(k, w);
+    if (writes && !polled && !is_writing(k)) /* else link_transfer does */
+        uncork(k);
     if (cookie == -1) {
         tell(w, not_taken(k), false);
         return;

@@ -198,6 +198,16 @@ test_link_polled_replies_cross_no_thread(void **state)
     assert_int_equal(answered_here, CALLS);
 }
 
+static void
+test_link_short_write_that_nobody_polls_leaves_no_cork(void **state)
+{
+    struct link *k = idle_link(*state);
+
+    start(k, 0, LUN_WRITE);
+    assert_false(LOCKED(&k->lock, k->corked));
+    eventually(atomic_load(&calls[0].answers) == 1);
+}
+
 /* The loop does not come back for a command that is not its own. */
 static void
 test_link_loop_hands_other_commands_to_the_thread(void **state)
@@ -242,6 +252,9 @@ main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(
             test_link_polled_replies_cross_no_thread, setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_link_short_write_that_nobody_polls_leaves_no_cork, setup,
+            teardown),
         cmocka_unit_test_setup_teardown(
             test_link_loop_hands_other_commands_to_the_thread, setup, teardown),
         cmocka_unit_test_setup_teardown(

@@ -628,6 +628,38 @@ test_link_tls_many_threads_read_what_they_wrote(void **state)
     assert_int_equal(state_of(f->link), LINK_LIVE);
 }
 
+static bool
+socket_is_full(const struct link *k)
+{
+    struct pollfd fd = {.fd = k->fd, .events = POLLOUT};
+
+    return poll(&fd, 1, 0) == 0;
+}
+
+static void
+test_link_tls_write_passes_a_full_socket_and_leaves_no_cork(void **state)
+{
+    static unsigned char out[16 << 20], in[sizeof out];
+    struct lun_command c = {.op = LUN_READ, .count = sizeof in, .data = in};
+    struct fixture *f = *state;
+    struct job j = {
+        .command = {.op = LUN_WRITE, .count = sizeof out, .data = out}};
+    bool sent;
+
+    serve(f, "good", NULL);
+    j.link = f->link = live_link(&f->opt);
+    pattern(out, sizeof out, 1);
+    kill(f->pid, SIGSTOP);
+    assert_int_equal(pthread_create(&j.thread, NULL, job_run, &j), 0);
+    eventually(socket_is_full(f->link));
+    kill(f->pid, SIGCONT);
+    pthread_join(j.thread, NULL);
+    assert_int_equal(j.result, 0);
+    eventually(!LOCKED(&f->link->lock, f->link->corked));
+    assert_int_equal(link_run(f->link, &c, &sent), 0);
+    assert_memory_equal(in, out, sizeof out);
+}
+
 static void
 test_link_tls_extents_of_a_real_server(void **state)
 {
@@ -684,6 +716,7 @@ main(void)
         CASE(test_link_tls_stopped_server_break_ends_commands),
         CASE(test_link_tls_stopped_server_destroy_is_quick),
         CASE(test_link_tls_many_threads_read_what_they_wrote),
+        CASE(test_link_tls_write_passes_a_full_socket_and_leaves_no_cork),
         CASE(test_link_tls_extents_of_a_real_server),
     };
 
