@@ -5,6 +5,8 @@
 
 #include <errno.h>
 #include <libnbd.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -94,18 +96,32 @@ info_done(void *opaque, int *error) /* NOLINT: libnbd's signature */
     return 1;
 }
 
+/* libnbd sends the five fields of the option one by one.  The cork makes one packet
+ * of them. */
+static int
+send_info(struct attempt *a)
+{
+    const nbd_completion_callback done = {.callback = info_done,
+                                          .user_data = a};
+    int fd = nbd_aio_get_fd(a->nbd), err;
+
+    setsockopt(fd, IPPROTO_TCP, TCP_CORK, &(int){1}, sizeof(int));
+    err = nbd_aio_opt_info(a->nbd, done);
+    /* libnbd has closed the socket if the connection has failed. */
+    if (err == 0 && !nbd_aio_is_dead(a->nbd) && !nbd_aio_is_closed(a->nbd))
+        setsockopt(fd, IPPROTO_TCP, TCP_CORK, &(int){0}, sizeof(int));
+    return err;
+}
+
 /* returns: the description, or null; NULL after a failure */
 static json_t *
 ask_info(struct attempt *a, const struct export_name *name)
 {
-    const nbd_completion_callback done = {.callback = info_done,
-                                          .user_data = a};
     char text[EXPORT_NAME_MAX + 1], *description;
     json_t *answer;
 
     export_name_format(name, text);
-    if (nbd_set_export_name(a->nbd, text) < 0 ||
-        nbd_aio_opt_info(a->nbd, done) < 0) {
+    if (nbd_set_export_name(a->nbd, text) < 0 || send_info(a) < 0) {
         fail(a, nbd_get_error());
         return NULL;
     }
