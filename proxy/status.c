@@ -242,6 +242,29 @@ sum_session(void *opaque, const struct session *x)
     }
 }
 
+/* Until the LUN is reserved, a SCSI path can carry a write without the host's key.
+ * Afterwards a fence is an abort of that key, which would miss such a write.
+ * returns: NULL if each path has the key */
+static json_t *
+unkeyed(struct share *s, const struct share_status *st,
+        const struct lun_status *lun)
+{
+    if (lun->nvme || lun->own_initiator ||
+        lun->reservation == LUN_RESERVATION_MADE)
+        return nullptr;
+    struct lun_path paths[LUN_PATH_MAX];
+    size_t n = st->open ? lun_get_paths(share_lun(s), paths, LUN_PATH_MAX) : 0;
+
+    for (size_t i = 0; i < n && i < LUN_PATH_MAX; i++)
+        if (paths[i].state != LUN_PATH_GOOD)
+            return json_sprintf("path %s is down", paths[i].name);
+    if (lun->keyless_path[0])
+        return json_sprintf("path %s has no key", lun->keyless_path);
+    if (lun->registration == LUN_REGISTERED || (st->drain && !lun->spoiled))
+        return nullptr;
+    return json_string("it has not registered all its paths yet");
+}
+
 /* Orphans are counted after sessions, since that is the way a write moves. */
 static json_t *
 share_writes(struct share *s)
@@ -255,8 +278,8 @@ share_writes(struct share *s)
     if (st.open)
         lun_get_status(share_lun(s), &lun);
     return json_pack(
-        "{s:s, s:s, s:o, s:b, s:b, s:b, s:o, s:o*, s:f, s:b, s:o*}", "lun",
-        share_config(s)->name, "state", serve_state_name(st.serve.state),
+        "{s:s, s:s, s:o, s:b, s:b, s:b, s:o, s:o*, s:f, s:b, s:o*, s:o*}",
+        "lun", share_config(s)->name, "state", serve_state_name(st.serve.state),
         "reason", report_text(st.serve.reason), "settled",
         (int)st.serve.settled, "inherited", (int)st.inherited, "unfenced",
         lun.spoiled || st.rebooted, "lun_status",
@@ -264,7 +287,7 @@ share_writes(struct share *s)
                 : json_null(),
         "sessions", hosts, "idle_s", (double)st.idle_ms / 1000,
         "register_failed", (int)st.serve.register_failed, "quiesce_ms",
-        report_quiesce(&lun));
+        report_quiesce(&lun), "unkeyed", unkeyed(s, &st, &lun));
 }
 
 /* Both processes round their times to milliseconds. */

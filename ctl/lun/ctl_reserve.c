@@ -10,9 +10,11 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "lun/paths/configured.h"
+#include "ctl/base/ctl_proxies.h"
 #include "ctl/lun/release.h"
 #include "ctl/system/text.h"
 #include "ctl/system/users.h"
+#include "health/judge/fields.h"
 #include "lun/keys/key.h"
 #include "lun/keys/reserve_rule.h"
 #include "lun/error_text.h"
@@ -22,6 +24,9 @@
 /* A host without reserve = never restores the reservation within this time. */
 #define RESTORED_S  3
 #define USERS_NAMED 8
+
+/* For hosts that have just started or reloaded to register their paths. */
+constexpr unsigned REGISTER_MS = 5000;
 
 struct task {
     struct ctl *ctl;
@@ -96,6 +101,60 @@ has_direct_users(const struct task *t)
     return json_array_size(users) > 0;
 }
 
+/* returns: a line for each host that has not stopped in order, and may have a path
+ * without its key.  A proxy of 0.6.0 reports none. */
+static json_t *
+find_unkeyed_hosts(const struct task *t)
+{
+    const struct config *c = t->ctl->config;
+    const struct config_lun *l = config_lun(c, t->ctl->lun);
+    struct ctl_proxy proxies[CONFIG_HOSTS_MAX] = {};
+    json_t *lines = text_need(json_array());
+    size_t n = 0;
+
+    for (size_t i = 0; i < l->nhosts; i++)
+        if (key_may_write(t->keys.keys, t->keys.n, t->opt.cluster_number,
+                          l->hosts[i]->number))
+            proxies[n++].host = l->hosts[i];
+    ctl_proxies_ask(c, &t->opt.name, 1, proxies, n);
+    for (const struct ctl_proxy *p = proxies; p < proxies + n; p++) {
+        json_auto_t *answer = p->answer;
+        const json_t *lun = json_array_get(json_object_get(answer, "luns"), 0);
+        const char *why = json_string_value(json_object_get(lun, "unkeyed"));
+
+        if (!answer)
+            why = "its proxy does not respond";
+        else if (!lun || field_true(lun, "refused"))
+            why = "its proxy does not serve this LUN";
+        if (why)
+            json_array_append_new(
+                lines, text_need(json_sprintf("%s: %s", p->host->name, why)));
+    }
+    return lines;
+}
+
+static bool
+has_unkeyed_paths(const struct task *t)
+{
+    uint64_t end_ms = clock_ms() + REGISTER_MS;
+    json_auto_t *lines = find_unkeyed_hosts(t);
+
+    while (json_array_size(lines) > 0 && clock_ms() < end_ms && ctl_pause(1)) {
+        json_decref(lines);
+        lines = find_unkeyed_hosts(t);
+    }
+    if (json_array_size(lines) == 0)
+        return false;
+    printf("%s: not reserved: a fence could miss a write on a path that has "
+           "no key\n",
+           t->opt.name);
+    for (size_t i = 0; i < json_array_size(lines); i++)
+        printf("  %s\n", json_string_value(json_array_get(lines, i)));
+    printf("Restore these paths and proxies. If they have been down for ten "
+           "minutes, you can use --force.\n");
+    return true;
+}
+
 static int
 reserve(struct task *t)
 {
@@ -115,9 +174,9 @@ reserve(struct task *t)
                "the LUN, use --force.\n");
         return CTL_NOT_AS_WANTED;
     }
-    if (!t->ctl->force && has_direct_users(t))
+    if (!t->ctl->force && (has_direct_users(t) || has_unkeyed_paths(t)))
         return CTL_NOT_AS_WANTED;
-    err = lun_register(t->lun, t->end_ms);
+    err = lun_register(t->lun, clock_ms() + LUN_MS);
     if (err)
         return fail(t->ctl, err);
     lun_get_status(t->lun, &st);

@@ -6,10 +6,10 @@
 #include "ctl/base/ctl.h"
 #include "lun/lun.h"
 
-/* ctl_reserve - reserve c->lun if all of its hosts have registered, or with
- * c->force.
+/* ctl_reserve - reserve c->lun if all of its hosts have registered all their paths,
+ * or with c->force.
  *
- * returns: CTL_AS_WANTED: it is reserved; CTL_NOT_AS_WANTED: hosts are missing
+ * returns: CTL_AS_WANTED: it is reserved; CTL_NOT_AS_WANTED: keys are missing
  */
 int ctl_reserve(struct ctl *c);
 
