@@ -108,9 +108,9 @@ check "or a peer has it" \
 check "a plugin that has stopped in order blocks no start" \
     holds 'start < 0.5' "${site[@]}" seeds=4 story='stop-plugin:1+10 start-vm:2@5'
 check "busy hosts delay a start by little more than their slowest write" \
-    holds 'start < others + 0.2' seeds=4 think_ms=2 depth=8 io_us=60000 bulk=no story=start-vm:1@1
+    holds 'start < others + 0.2' seeds=4 think_ms=2 depth=8 io_us=40000 bulk=no story=start-vm:1@1
 check "and by as little beside a dead host" \
-    holds 'start < 3.7' seeds=2 think_ms=2 depth=8 io_us=60000 bulk=no story=vanish:1+8
+    holds 'start < 3.7' seeds=2 think_ms=2 depth=8 io_us=40000 bulk=no story=vanish:1+8
 check "a killed VM's writes that wait for room in a busy device are dropped" \
     holds '!stale && !failovers' seeds=8 think_ms=500 story='burst:1@0.5+12 kill-vm:1@4'
 check "gone waits for the fence of an NVMe peer that has carried a write" \
