@@ -22,7 +22,6 @@
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/utsname.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -35,11 +34,13 @@
 #include "common/memory.h"
 #include "common/control/shutdown.h"
 #include "common/control/unix_socket.h"
+#include "device/child.h"
 #include "device/dirty.h"
 #include "device/driver.h"
 #include "device/probe.h"
 #include "device/protection.h"
 #include "device/served.h"
+#include "device/through.h"
 #include "device/watch.h"
 
 #define RETRY_MS   100   /* between two tries to reach the plugin */
@@ -84,6 +85,7 @@ struct device {
     int number;    /* the driver's; -ENOENT: none; other -errno: unknown */
     bool told_nbd; /* why the device that it tries to create is not ublk */
     bool told;     /* that the driver cannot tell of growth */
+    bool through;  /* the device has or gets the mark, by the last look */
     /* the kernel's socket is served's; not so when another process made the
      * device, until that socket has ended */
     bool knows;
@@ -223,6 +225,8 @@ create(struct device *d)
     int n;
 
     if (automatic ? !why_nbd : d->wanted == CONFIG_DRIVER_UBLK) {
+        int fd = d->served.fd;
+
         d->driver = &driver_ublk;
         n = d->driver->attach(d->mark, &d->served);
         /* A server that is still there has refused, as one with a filter does.
@@ -230,6 +234,8 @@ create(struct device *d)
         if (n >= 0 || n == -EINTR || !automatic || !served_is_alive(&d->served))
             return n;
         why_nbd = driver_error(d, n);
+        if (d->served.fd != fd) /* this connection was not opened for nbd */
+            d->served.through = false;
     }
     if (why_nbd && !d->told_nbd)
         log_info("%s: cannot use the ublk driver: %s. Using nbd.", d->name,
@@ -240,14 +246,23 @@ create(struct device *d)
     return n;
 }
 
-/* Give our socket to the kernel: to the device that is there, or a new one. */
+/* Give our socket to the kernel: to the device that is there, or a new one.
+ *
+ * The plugin must know of the mark "write through" before it serves a write.
+ * errors:  -ESTALE the socket was opened for another d->through */
 static int
 hand_over(struct device *d)
 {
     int n = locate(d);
 
-    if (n != -ENOENT)
-        return n < 0 ? n : renew(d);
+    if (n < 0 && n != -ENOENT)
+        return n;
+    d->through =
+        n == 0 ? through_is_set(d->driver, d->number) : d->served.no_cache;
+    if (d->through != d->served.through)
+        return -ESTALE;
+    if (n == 0)
+        return renew(d);
     n = create(d);
     if (n < 0)
         return n;
@@ -261,22 +276,36 @@ hand_over(struct device *d)
     return 0;
 }
 
+/* serves: whether the plugin has accepted the connection */
+static int
+connect_and_hand_over(struct device *d, bool *serves)
+{
+    const char *export = d->through ? THROUGH_EXPORT : TOPOLOGY_DEVICE_EXPORT;
+    int e = served_open(&d->by, export, false, &d->served);
+
+    *serves = e == 0;
+    if (*serves)
+        e = hand_over(d);
+    if (e < 0)
+        served_close(&d->served);
+    return e;
+}
+
 /* One attempt; false, and the reason in why. */
 static bool
 try_to_attach(struct device *d, bool *serves, char *why, size_t len)
 {
-    int e = served_open(&d->by, TOPOLOGY_DEVICE_EXPORT, false, &d->served);
+    int e = connect_and_hand_over(d, serves);
 
-    *serves = e == 0;
+    if (e == -ESTALE)
+        e = connect_and_hand_over(d, serves);
+    if (e == 0)
+        return true;
     if (!*serves) {
         snprintf(why, len, "waiting for %.120s: %s", d->by.path,
                  d->served.error);
         return false;
     }
-    e = hand_over(d);
-    if (e == 0)
-        return true;
-    served_close(&d->served);
     if (e == -ENOENT)
         snprintf(why, len,
                  "waiting for the kernel's %s driver, which is not loaded: "
@@ -439,6 +468,7 @@ stay(struct device *d)
 
     for (;;) {
         protection_follow(d->driver, d->number, d->rundir, d->served.readonly);
+        through_follow(d->driver, d->number, d->rundir, &d->served);
         if (poll(fds, 2, TEND_MS) < 0)
             continue;
         if (fds[0].revents)
@@ -459,30 +489,10 @@ stay(struct device *d)
 /* ---- the end ---------------------------------------------------------------
  */
 
-/* What may wait for ever is done by a child, which is left behind then.
- * Returns what act does, 0 or -errno; -ETIMEDOUT if it takes longer. */
 static int
-try_for(int ms, int (*act)(const struct device *d), const struct device *d)
+open_and_close(const void *opaque)
 {
-    uint64_t until = clock_ms() + (uint64_t)ms;
-    pid_t child = fork();
-    int status = 0;
-
-    if (child < 0)
-        return -errno;
-    if (child == 0)
-        _exit(-act(d));
-    while (waitpid(child, &status, WNOHANG) == 0) {
-        if (clock_ms() > until)
-            return -ETIMEDOUT;
-        poll(NULL, 0, 20);
-    }
-    return -WEXITSTATUS(status);
-}
-
-static int
-open_and_close(const struct device *d)
-{
+    const struct device *d = opaque;
     char path[32];
     int fd;
 
@@ -492,8 +502,10 @@ open_and_close(const struct device *d)
 }
 
 static int
-end_device(const struct device *d)
+end_device(const void *opaque)
 {
+    const struct device *d = opaque;
+
     return d->driver->end(d->number, &d->by);
 }
 
@@ -524,7 +536,7 @@ leave(struct device *d)
     else if (e < 0)
         log_error("%s: cannot remove /dev/%s: %s", d->name, d->mark,
                   strerror(-e));
-    else if (try_for(LEAVE_MS, open_and_close, d) != -ETIMEDOUT &&
+    else if (child_try(LEAVE_MS, open_and_close, d) != -ETIMEDOUT &&
              d->driver->find(d->mark) == -ENOENT)
         note_removal(d);
     else
@@ -547,7 +559,7 @@ take(struct device *d, int answer)
                   d->name, d->mark);
     if (d->served.fd >= 0)
         shutdown(d->served.fd, SHUT_RDWR);
-    e = try_for(END_MS, end_device, d);
+    e = child_try(END_MS, end_device, d);
     if (e < 0)
         log_error("%s: cannot remove /dev/%s: %s", d->name, d->mark,
                   e == -ETIMEDOUT ? "stop its plugin first" : strerror(-e));

@@ -14,7 +14,9 @@
 #include <unistd.h>
 
 #include "common/log.h"
+#include "common/nbd/nbd.h"
 #include "device/dirty.h"
+#include "device/through.h"
 
 /* Of linux/nbd.h, whose other words are libnbd's too. */
 #define CFLAG_DISCONNECT_ON_CLOSE (1 << 1)
@@ -243,6 +245,9 @@ attach(const char *mark, struct served *s)
         end(n, &s->by); /* nobody would find it again */
         e = -EOPNOTSUPP;
     }
+    /* Since Linux 6.11, a number keeps "write through" from an earlier device. */
+    if (e == 0 && (s->flags & NBD_FLAG_SEND_FLUSH))
+        e = through_set(&driver_nbd, n, s->through);
     if (e == 0)
         e = driver_write(&driver_nbd, n, "queue/io_timeout", DRIVER_NOTICE_MS);
     /* It was empty when it was added; for LVM's rules only now is it a disk

@@ -117,7 +117,8 @@ static int
 connect_to_server(struct served *s, const char *export)
 {
     const char *suffix = strrchr(s->by.path, '.');
-    bool is_ublk = export[0] && strcmp(export, TOPOLOGY_DEVICE_EXPORT) != 0;
+    bool is_ublk =
+        export[0] && through_client(export, strlen(export)) == THROUGH_OTHER;
 
     if (!is_ublk && suffix && strcmp(suffix, ".nbd") == 0) {
         char fast[PATH_MAX];
@@ -153,20 +154,28 @@ negotiate(struct nbd_handle *h, const struct served *s, const char *export)
     return e;
 }
 
+/* The error may be the word of a plugin without a route. */
+static int
+await_reply(struct nbd_handle *h, int64_t cookie, int stop)
+{
+    int e = 0, done = -1;
+
+    while (e == 0 && cookie > 0 &&
+           (done = nbd_aio_command_completed(h, (uint64_t)cookie)) == 0)
+        e = step(h, stop);
+    return done < 0 ? -EIO : e;
+}
+
 static int
 read_first_block(struct nbd_handle *h, int stop)
 {
     static char block[64 * 1024];
     int64_t size = nbd_get_block_size(h, LIBNBD_SIZE_MINIMUM), cookie;
-    int e = 0, done = -1;
 
     if (size < 512 || size > (int64_t)sizeof block)
         size = 512;
     cookie = nbd_aio_pread(h, block, (size_t)size, 0, NBD_NULL_COMPLETION, 0);
-    while (e == 0 && cookie > 0 &&
-           (done = nbd_aio_command_completed(h, (uint64_t)cookie)) == 0)
-        e = step(h, stop);
-    return done < 0 ? -EIO : e; /* may be the word of a plugin without a way */
+    return await_reply(h, cookie, stop);
 }
 
 /* The export's transmission flags (doc/proto.md of NBD), of those that the
@@ -185,12 +194,14 @@ flags_of(struct nbd_handle *h)
 }
 
 static bool
-read_description(struct nbd_handle *h, struct topology *t)
+read_description(struct nbd_handle *h, struct served *s)
 {
+    struct topology *t = &s->topology;
     char *text = nbd_get_export_description(h);
     bool ours = text && sscanf(text, TOPOLOGY_DESCRIPTION, &t->physical,
                                &t->optimal, &t->discard, &t->minimum) == 4;
 
+    s->no_cache = ours && strstr(text, THROUGH_ALLOWED);
     free(text);
     return ours;
 }
@@ -207,7 +218,7 @@ fill(struct served *s, struct nbd_handle *h)
     s->block_size = block < 512 ? 512 : (uint32_t)block;
     s->flags = flags_of(h);
     s->readonly = s->flags & NBD_FLAG_READ_ONLY;
-    s->follows = read_description(h, &s->topology);
+    s->follows = read_description(h, s);
     if (s->follows && s->readonly) /* see protection.h */
         s->flags = NBD_FLAG_HAS_FLAGS | NBD_FLAG_SEND_FLUSH |
                    NBD_FLAG_SEND_FUA | NBD_FLAG_SEND_TRIM |
@@ -222,7 +233,8 @@ served_open(const struct served_by *by, const char *export, bool reads,
     struct nbd_handle *h = nbd_create();
     int e;
 
-    *s = (struct served){.fd = -1, .by = *by};
+    *s = (struct served){
+        .fd = -1, .by = *by, .through = strstr(export, THROUGH_SUFFIX)};
     e = h ? connect_to_server(s, export) : -ENOMEM;
     if (e == 0)
         e = negotiate(h, s, export);
@@ -236,6 +248,22 @@ served_open(const struct served_by *by, const char *export, bool reads,
         served_close(s);
     }
     nbd_close(h); /* its descriptor; it says nothing to the server */
+    return e;
+}
+
+int
+served_flush(const struct served_by *by)
+{
+    struct nbd_handle *h = nbd_create();
+    struct served s = {.fd = -1, .by = *by};
+    int e = h ? connect_to_server(&s, "") : -ENOMEM;
+
+    if (e == 0)
+        e = negotiate(h, &s, "");
+    if (e == 0)
+        e = await_reply(h, nbd_aio_flush(h, NBD_NULL_COMPLETION, 0), by->stop);
+    served_close(&s);
+    nbd_close(h);
     return e;
 }
 

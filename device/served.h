@@ -7,6 +7,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "common/nbd/through.h"
 #include "common/topology.h"
 
 /* Where to connect to. */
@@ -24,6 +25,8 @@ struct served {
     uint32_t block_size;      /* bytes; the smallest request */
     struct topology topology; /* unchecked */
     bool readonly;            /* the LUN is, at present */
+    bool no_cache;            /* it has none, as far as the plugin knows */
+    bool through;             /* the export's name ends in THROUGH_SUFFIX */
     bool follows;   /* the connection follows growth and write protection */
     uint64_t flags; /* NBD_FLAG_* for a new device, which keeps them for good */
     char error[300]; /* why served_open failed */
@@ -41,6 +44,12 @@ struct served {
  */
 int served_open(const struct served_by *by, const char *export, bool reads,
                 struct served *s);
+
+/* served_flush - flush the LUN, on a connection of its own.  It waits for a route, or
+ * for by->stop.
+ *
+ * errors:  -errno */
+[[nodiscard]] int served_flush(const struct served_by *by);
 
 /* served_is_alive - is the connection still open at the server's end? */
 bool served_is_alive(const struct served *s);

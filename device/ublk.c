@@ -22,6 +22,7 @@
 #include "common/scoped.h"
 #include "common/linux/ublk.h"
 #include "device/driver.h"
+#include "device/through.h"
 #include "device/users.h"
 
 /* One queue: with two, 6.12 may fail when the next server comes.  It is as
@@ -235,8 +236,8 @@ ask_server(int n, const struct ublk_info *info, bool reads, struct served *s)
     snprintf(path, sizeof path, "/dev/ublkc%d", n);
     if (s->uid != geteuid() && chown(path, s->uid, (gid_t)-1) < 0)
         return -errno;
-    snprintf(name, sizeof name, UBLK_EXPORT, (unsigned)n, info->depth,
-             info->max_io);
+    snprintf(name, sizeof name, UBLK_EXPORT "%s", (unsigned)n, info->depth,
+             info->max_io, s->through ? THROUGH_SUFFIX : "");
     e = served_open(&s->by, name, reads, &now);
     if (e < 0)
         return e;
@@ -299,6 +300,8 @@ start(int n, const char *mark, const struct ublk_info *info, struct served *s)
         e = ask_server(n, info, true, s);
     if (e == 0)
         e = order(UBLK_START, n, (uint64_t)s->pid, NULL, 0);
+    if (e == 0 && s->through)
+        e = through_set(&driver_ublk, n, true);
     if (e == 0)
         e = driver_write(&driver_ublk, n, "queue/io_timeout", DRIVER_NOTICE_MS);
     if (e == 0) /* 60-detour.rules waits for that */

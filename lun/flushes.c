@@ -119,8 +119,28 @@ flushes_inherit(struct flushes *f, struct flush_state state)
     SCOPED_LOCK(&f->lock);
     state.suspended |= f->state.suspended;
     f->state = state;
+    f->began_suspended = state.suspended;
     w->begun++;
     w->ended++;
+}
+
+void
+flushes_set_cache(struct flushes *f, enum view_cache cache)
+{
+    void (*notify)(void);
+
+    if (atomic_exchange(&f->cache, cache) == cache)
+        return;
+    f->cache_changes++;
+    notify = f->notify_cache;
+    if (notify)
+        notify();
+}
+
+void
+flushes_watch_cache(struct flushes *f, void (*notify)(void))
+{
+    f->notify_cache = notify;
 }
 
 void
@@ -163,6 +183,17 @@ flushes_must_wait(struct flushes *f, struct flush *x)
     if (notify)
         notify();
     return true;
+}
+
+/* Each write asks.  A failure is counted before its doubt ends. */
+bool
+flushes_are_troubled(struct flushes *f, const struct flush_client *c)
+{
+    if (f->doubts == 0 && f->failures == 0 && !f->began_suspended)
+        return false;
+    SCOPED_LOCK(&f->lock);
+    return c->told != f->failures || c->heard != c->told || f->doubts > 0 ||
+           f->state.suspended;
 }
 
 bool

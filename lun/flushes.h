@@ -68,6 +68,8 @@ struct flushes {
     const char *lun; /* its name, for the log; fixed */
     char *losses;    /* the path for lun/losses.h, or nullptr; fixed */
     _Atomic enum view_cache cache; /* lun_cache */
+    atomic_uint cache_changes;     /* counts each after it is in cache */
+    void (*_Atomic notify_cache)(void);
     struct flush_writes writes[2]; /* by flush_client.is_device */
     pthread_mutex_t lock;
     pthread_cond_t judged;
@@ -78,12 +80,14 @@ struct flushes {
      * them, for up to FLUSHES_END_MS: the array reports a loss only once. */
     atomic_int running;
     _Atomic uint64_t gather_ms; /* until then; see flushes_gather */
+    /* changed under lock */
+    atomic_uint doubts;          /* failures that are not judged yet */
+    atomic_uint failures;        /* of the LUN's own, ever */
+    atomic_bool began_suspended; /* by flushes_inherit */
     /* guarded by lock */
-    unsigned doubts;   /* failures that are not judged yet */
-    unsigned failures; /* of the LUN's own, ever */
-    int error;         /* of the last one */
-    bool inherited;    /* the first one is our predecessor's */
-    bool unheard;      /* the last one has failed no client's flush yet */
+    int error;      /* of the last one */
+    bool inherited; /* the first one is our predecessor's */
+    bool unheard;   /* the last one has failed no client's flush yet */
     struct flush_state state;
     TAILQ_HEAD(, flush) at_peer; /* oldest first */
     uint64_t tickets;            /* ever */
@@ -91,10 +95,18 @@ struct flushes {
     struct limit lines; /* in the log: a VM may flush again and again */
 };
 
+/* Does Linux drop a block device's flushes?  See plugin/front/through.h. */
+enum flush_mark {
+    FLUSH_UNMARKED,
+    FLUSH_MARKED,
+    FLUSH_MARKED_UNTIL_FLUSH,
+};
+
 /* What one client has heard; all zeroes before the first flushes_join.  It may
  * ask over several connections and threads, and go and come back. */
 struct flush_client {
     bool is_device; /* a block device; fixed before its first request */
+    _Atomic enum flush_mark mark;
     /* guarded by the lock of its flushes */
     unsigned connections;
     unsigned told;  /* failures, in answers */
@@ -117,6 +129,13 @@ int flushes_share(struct flushes *f, const char *rundir);
 struct flush_state flushes_state(struct flushes *f);
 void flushes_inherit(struct flushes *f, struct flush_state state);
 
+/* flushes_set_cache - what the host may assume from now on.  threads: one at a time */
+void flushes_set_cache(struct flushes *f, enum view_cache cache);
+
+/* flushes_watch_cache - have notify called when that has changed.  It is called
+ * with the LUN's lock held, so it must only wake another thread. */
+void flushes_watch_cache(struct flushes *f, void (*notify)(void));
+
 /* flushes_note_device - c is a block device. */
 void flushes_note_device(struct flushes *f, struct flush_client *c);
 
@@ -129,6 +148,10 @@ _Atomic uint64_t *flushes_write(struct flushes *f,
 /* flushes_must_wait - the LUN has completed x, but its client must not be told so
  * yet.  A flush that is going to report a failure does not wait. */
 bool flushes_must_wait(struct flushes *f, struct flush *x);
+
+/* flushes_are_troubled - would a flush of the block device c fail or wait, even if
+ * the LUN completed it? */
+bool flushes_are_troubled(struct flushes *f, const struct flush_client *c);
 
 /* flushes_resume - end the suspension.
  *

@@ -45,6 +45,7 @@
 #include "plugin/route/router.h"
 #include "common/file/state.h"
 #include "plugin/front/selinux.h"
+#include "plugin/front/through.h"
 #include "plugin/socket/socket.h"
 #include "plugin/ublk/ublk.h"
 #include "plugin/vhost/vhost.h"
@@ -278,6 +279,8 @@ start_clients(void)
     if (!clients_path)
         return -1;
     clients_init(lun_flushes(router_own_lun(door_router())), clients_path);
+    through_init(parameters.config->rundir);
+    through_join_lun(lun_flushes(router_own_lun(door_router())));
     return 0;
 }
 
@@ -360,6 +363,7 @@ detour_cleanup(void)
     socket_stop();
     vhost_stop();
     ublk_end();
+    through_stop();
     clients_fini();
     stop_router();
     control = NULL;
@@ -430,6 +434,7 @@ static void *
 detour_open(int readonly)
 {
     const char *name = nbdkit_export_name();
+    enum through_client kind = through_client(name, name ? strlen(name) : 0);
     struct flush_client *c;
 
     (void)readonly;
@@ -437,8 +442,10 @@ detour_open(int readonly)
         return NULL;
     door_enter();
     c = clients_join(peer_pid());
-    if (c && name && strcmp(name, TOPOLOGY_DEVICE_EXPORT) == 0)
-        clients_note_device(c);
+    if (c && through_note_client(c, kind) < 0) {
+        clients_leave(c);
+        c = nullptr;
+    }
     door_leave();
     if (!c)
         nbdkit_error("lun %s: cannot accept a connection: out of memory",

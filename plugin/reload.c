@@ -19,6 +19,7 @@
 #include "plugin/front/clients.h"
 #include "plugin/front/door.h"
 #include "plugin/front/front.h"
+#include "plugin/front/through.h"
 #include "plugin/io/request.h"
 
 /* Requests that work take far less.  A guest's SCSI disk forgives 30 s. */
@@ -140,6 +141,7 @@ replace(struct parameters *p, struct config **next, struct router **r)
     }
     request_reset(*r);
     clients_join_lun(lun_flushes(router_own_lun(*r)));
+    through_join_lun(lun_flushes(router_own_lun(*r)));
     if (good)
         *next = old;
     return good;

@@ -13,6 +13,7 @@
 
 #include "common/clock.h"
 #include "ctl/check/check.h"
+#include "ctl/system/disk.h"
 #include "ctl/system/text.h"
 #include "ctl/system/tool.h"
 #include "lun/disk/connection.h"
@@ -390,6 +391,24 @@ judge_fence(struct check *k, const struct config_lun *l, const struct found *d)
         check_proof(k, l, &d->array);
 }
 
+/* plugin/front/through.h */
+static void
+judge_mark(struct check *k, const struct config_lun *l, const struct found *d)
+{
+    TEXT *disk = d->cached ? disk_of_detour(k->sysroot, l->name) : nullptr;
+    TEXT *mode =
+        disk ? disk_attribute(k->sysroot, disk, "queue/write_cache") : nullptr;
+
+    if (mode && strcmp(mode, "write through") == 0)
+        check_named(k, "write-through", CHECK_WARNING, l->name,
+                    "Migrate this host's VMs away, and deactivate the LUN's "
+                    "volumes for a minute. A reboot works too.",
+                    "The LUN has got a volatile write cache since "
+                    "/dev/detour/%s was created. Each write now bypasses that "
+                    "cache, which is safe but can be slow.",
+                    l->name);
+}
+
 static void
 judge_cache(struct check *k, const struct config_lun *l, const struct found *d)
 {
@@ -451,6 +470,7 @@ judge_device(struct check *k, struct check_lun *lun, const struct found *d)
             "Remove paths, in the zoning or on the array.",
             "%s has %zu paths. detour does not use a device with more than %d.",
             l->device, d->paths, LUN_PATH_MAX);
+    judge_mark(k, l, d);
     judge_cache(k, l, d);
     judge_fence(k, l, d);
     check_lost_path_cost(k, l, &d->array, d->resets);

@@ -240,7 +240,8 @@ clients_join_lun(struct flushes *f)
         flushes_inherit(f, state);
     /* The failure first, or it would be news to those who join before it. */
     for (struct client *c = first; c; c = c->next) {
-        c->flushes = (struct flush_client){.is_device = c->flushes.is_device};
+        c->flushes = (struct flush_client){.is_device = c->flushes.is_device,
+                                           .mark = c->flushes.mark};
         if (c->owed)
             flushes_owe(f, &c->flushes);
         c->failures = flushes_count(f);
@@ -294,6 +295,7 @@ clients_join(int64_t pid)
         flushes_owe(flushes, &c->flushes);
     }
     c->flushes.is_device = false;
+    c->flushes.mark = FLUSH_UNMARKED;
     c->here = true;
     c->returned = c->expected;
     c->expected = false;
@@ -308,6 +310,15 @@ clients_note_device(struct flush_client *c)
     SCOPED_LOCK(&lock);
     flushes_note_device(flushes, c);
     save_connected_locked();
+}
+
+void
+clients_change_mark(enum flush_mark from, enum flush_mark to)
+{
+    SCOPED_LOCK(&lock);
+    for (struct client *c = first; c; c = c->next)
+        if (c->flushes.is_device && c->flushes.mark == from)
+            c->flushes.mark = to;
 }
 
 bool

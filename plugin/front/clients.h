@@ -33,6 +33,10 @@ void clients_leave(struct flush_client *c);
  * after clients_join. */
 void clients_note_device(struct flush_client *c);
 
+/* clients_change_mark - of each block device that has joined, and whose mark is
+ * from. */
+void clients_change_mark(enum flush_mark from, enum flush_mark to);
+
 /* clients_has_returned - does c replace a connection to our predecessor?
  *
  * Such a VM is not told that the array protects the LUN; its writes just fail.

@@ -53,22 +53,45 @@ paced_pieces(const struct attempt *a)
     return p;
 }
 
+/* While there is no cache, FUA would gain nothing, and each failed write would
+ * count as a failed flush. */
+static unsigned
+flags_for(struct attempt *a)
+{
+    const struct request *q = a->q;
+
+    a->through = (q->op == LUN_WRITE || q->op == LUN_ZERO) && q->client &&
+                 q->client->mark != FLUSH_UNMARKED;
+    if (!a->through)
+        return q->flags;
+    a->cache_changes = flushes_of(a)->cache_changes;
+    if (flushes_of(a)->cache == VIEW_CACHE_NONE)
+        return q->flags;
+    return q->flags | LUN_FUA;
+}
+
 void
 attempt_begin(struct attempt *a)
 {
     struct request *q = a->q;
     int e = check(a->router, q);
+    unsigned flags = flags_for(a);
 
     a->begun_us = clock_us();
-    course_begin(&a->course, q->op, q->flags, q->offset, q->count);
+    course_begin(&a->course, q->op, flags, q->offset, q->count);
     if (e < 0 || (q->op == LUN_TRIM && q->count == 0)) {
         course_answer(&a->course, e);
         return;
     }
-    if (q->op == LUN_FLUSH)
+    if (q->op == LUN_FLUSH) {
+        enum flush_mark ending = FLUSH_MARKED_UNTIL_FLUSH;
+
+        atomic_compare_exchange_strong(&q->client->mark, &ending,
+                                       FLUSH_UNMARKED);
         flushes_begin(flushes_of(a), &a->flush, q->client);
+    }
     a->rq.writes = lun_op_writes(q->op);
-    if (a->rq.writes && q->client && !(q->flags & LUN_FUA))
+    if (a->rq.writes && q->client && !(flags & LUN_FUA))
         a->writes_ended = flushes_write(flushes_of(a), q->client);
     a->rq.offset = q->offset;
     a->rq.count = q->count;
@@ -407,4 +430,31 @@ attempt_end(struct attempt *a)
     /* A trim is advice: that the LUN refuses it changes nothing.  The failure
      * of its flush concerns other writes. */
     return c->op == LUN_TRIM && a->entered && !c->lost ? 0 : c->answer;
+}
+
+/* A write without FUA may have entered a cache, and so may one whose FUA was
+ * dropped while the host believed that there was none. */
+static bool
+may_be_cached(const struct attempt *a)
+{
+    const struct flushes *f = flushes_of(a);
+
+    if (f->cache == VIEW_CACHE_NONE)
+        return false;
+    return !(a->course.flags & LUN_FUA) || f->cache_changes != a->cache_changes;
+}
+
+bool
+attempt_add_flush(struct attempt *a)
+{
+    if (!a->through || !(may_be_cached(a) ||
+                         flushes_are_troubled(flushes_of(a), a->q->client)))
+        return false;
+    *a = (struct attempt){.router = a->router,
+                          .q = a->q,
+                          .rq = {.queue = a->rq.queue, .op = LUN_FLUSH},
+                          .begun_us = clock_us()};
+    course_begin(&a->course, LUN_FLUSH, 0, 0, 0);
+    flushes_begin(flushes_of(a), &a->flush, a->q->client);
+    return true;
 }

@@ -19,6 +19,8 @@ struct attempt {
     /* its own */
     bool entered;  /* the last time that it asked the gate */
     bool withheld; /* by gate_withhold */
+    bool through;  /* no flush will follow this write: plugin/front/through.h */
+    unsigned cache_changes; /* through: those of its flushes, when it began */
     _Atomic uint64_t *writes_ended; /* of flushes_write; or nullptr */
     struct flush flush;
     uint64_t begun_us;
@@ -70,5 +72,11 @@ bool attempt_is_settled(struct attempt *a);
  * returns: what the VM is told; where that is an error and not a->course.lost,
  *          nothing if the gate is sealed */
 int attempt_end(struct attempt *a);
+
+/* attempt_add_flush - after attempt_end has returned 0: must a flush decide the
+ * request's answer, because Linux drops its client's flushes?
+ *
+ * returns: true: a is that flush now, and attempt_advance follows */
+[[nodiscard]] bool attempt_add_flush(struct attempt *a);
 
 #endif

@@ -292,6 +292,10 @@ answer(struct loop *l)
     while ((r = take_first(&done))) {
         int e = attempt_end(&r->attempt);
 
+        if (e == 0 && attempt_add_flush(&r->attempt)) {
+            advance(l, r);
+            continue;
+        }
         /* The last words of a process that ends are not the LUN's. */
         if (e < 0 && !r->attempt.course.lost && gate_is_sealed(l->gate))
             continue;

@@ -26,6 +26,7 @@
 #include "common/thread.h"
 #include "common/control/unix_socket.h"
 #include "plugin/front/clients.h"
+#include "plugin/front/through.h"
 #include "plugin/socket/socket_impl.h"
 #include "plugin/ublk/ublk.h"
 
@@ -94,14 +95,22 @@ socket_follow_lun(struct connection *c)
         x->flags = (uint16_t)((x->flags | WRITABLE) & ~NBD_FLAG_READ_ONLY);
 }
 
+/* Over iscsi://, a loss is also presumed without a cache, and told at a flush. */
+static bool
+allows_mark(void)
+{
+    return lun_cache(router_own_lun(s.front.router)) == VIEW_CACHE_NONE &&
+           s.front.lun->device && config_lun_is_kernel(s.front.lun);
+}
+
 static void
 grant(struct connection *c, struct buffer *out, const struct router_lun *l)
 {
-    char description[96];
+    char description[112];
 
-    snprintf(description, sizeof description, TOPOLOGY_DESCRIPTION,
+    snprintf(description, sizeof description, TOPOLOGY_DESCRIPTION "%s",
              l->topology.physical, l->topology.optimal, l->topology.discard,
-             l->topology.minimum);
+             l->topology.minimum, allows_mark() ? THROUGH_ALLOWED : "");
     c->export = (struct request_export){
         .size = l->size,
         .block_size = l->block_size,
@@ -115,27 +124,20 @@ grant(struct connection *c, struct buffer *out, const struct router_lun *l)
                     description);
 }
 
-static bool
-is_device(const struct negotiate *n)
-{
-    return n->name_len == strlen(TOPOLOGY_DEVICE_EXPORT) &&
-           memcmp(n->name, TOPOLOGY_DEVICE_EXPORT, n->name_len) == 0;
-}
-
 static void
 begin_requests(struct connection *c)
 {
     struct ucred peer = {0};
     socklen_t len = sizeof peer;
+    enum through_client kind =
+        through_client(c->negotiate.name, c->negotiate.name_len);
 
     getsockopt(c->fd, SOL_SOCKET, SO_PEERCRED, &peer, &len);
     c->client = clients_join(peer.pid);
-    if (c->client && is_device(&c->negotiate))
-        clients_note_device(c->client);
-    if (c->client)
-        c->phase = CONNECTION_REQUESTS;
-    else
+    if (!c->client || through_note_client(c->client, kind) < 0)
         socket_close(c, strerror(ENOMEM));
+    else
+        c->phase = CONNECTION_REQUESTS;
 }
 
 static bool

@@ -28,6 +28,7 @@
 #include "common/thread.h"
 #include "plugin/front/clients.h"
 #include "plugin/front/door.h"
+#include "plugin/front/through.h"
 #include "plugin/ublk/ublk_thread.h"
 
 #define DEPTH_MAX 4096        /* the driver's */
@@ -72,7 +73,9 @@ ublk_parse(const char *name, struct ublk_device *d)
         d->depth > DEPTH_MAX || d->max_io > IO_MAX ||
         (d->depth >= UBLK_DEEP && d->max_io < UBLK_SMALL_IO))
         return false;
-    snprintf(same, sizeof same, UBLK_EXPORT, d->number, d->depth, d->max_io);
+    d->through = strstr(name, THROUGH_SUFFIX);
+    snprintf(same, sizeof same, UBLK_EXPORT "%s", d->number, d->depth,
+             d->max_io, d->through ? THROUGH_SUFFIX : "");
     return strcmp(same, name) == 0;
 }
 
@@ -152,12 +155,16 @@ await_reports(void)
 static int
 join_clients(void)
 {
+    enum through_client kind =
+        u.queue.device.through ? THROUGH_MARKED : THROUGH_UNMARKED;
+    int e = -ENOMEM;
+
     door_enter();
     u.queue.client = clients_join(HOST_PID);
     if (u.queue.client)
-        clients_note_device(u.queue.client);
+        e = through_note_client(u.queue.client, kind);
     door_leave();
-    return u.queue.client ? 0 : -ENOMEM;
+    return e;
 }
 
 static void

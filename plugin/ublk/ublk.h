@@ -18,6 +18,7 @@ struct ublk_device {
     unsigned number; /* of /dev/ublkcN */
     unsigned depth;  /* requests at a time */
     unsigned max_io; /* bytes */
+    bool through;    /* it has the mark of plugin/front/through.h */
 };
 
 /* ublk_parse - an export's name: false: it asks for no device. */

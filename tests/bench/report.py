@@ -209,8 +209,8 @@ def added(bench: Bench, job: str, driver: str) -> float:
 
 
 def commit_goals(goals: Goals, bench: Bench) -> None:
-    for driver, job, limit in (("ublk", "read", 45), ("ublk", "commit", 105),
-                               ("nbd", "read", 75), ("nbd", "commit", 160)):
+    for driver, job, limit in (("ublk", "read", 45), ("ublk", "commit", 55),
+                               ("nbd", "read", 75), ("nbd", "commit", 95)):
         goals.add(f"{driver}, a single {job}: thousands of instructions added",
                   added(bench, job, driver), limit, False)
 

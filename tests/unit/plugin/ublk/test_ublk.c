@@ -47,9 +47,9 @@ static unsigned threads;
 static char lun_name[] = "disk";
 static const struct config_lun section = {.name = lun_name};
 
-static const struct ublk_device device = {3, DEPTH, 16 * KiB};
+static const struct ublk_device device = {3, DEPTH, 16 * KiB, false};
 /* Its reserve has one large buffer.  Only DEPTH slots are played. */
-static const struct ublk_device deep = {3, UBLK_DEEP, UBLK_POOL_RESERVE};
+static const struct ublk_device deep = {3, UBLK_DEEP, UBLK_POOL_RESERVE, false};
 
 /* ---- the driver ---------------------------------------------------------- */
 
@@ -471,7 +471,7 @@ test_ublk_lun_is_not_left_under_a_request(void **state)
 static void
 test_ublk_device_that_ends_lets_another_one_come(void **state)
 {
-    struct ublk_device other = {4, DEPTH, 4096};
+    struct ublk_device other = {4, DEPTH, 4096, false};
 
     (void)state;
     assert_int_equal(ublk_serve(&device, threads), 0);
@@ -496,7 +496,7 @@ test_ublk_driver_that_refuses_is_left(void **state)
 static void
 test_ublk_held_is_dropped_with_the_device(void **state)
 {
-    struct ublk_device none = {3, 0, 0};
+    struct ublk_device none = {3, 0, 0, false};
 
     (void)state;
     gate_hold(&t.gate);
@@ -515,7 +515,7 @@ test_ublk_held_is_dropped_with_the_device(void **state)
 static void
 test_ublk_zeroes_end_with_the_device(void **state)
 {
-    struct ublk_device none = {3, 0, 0};
+    struct ublk_device none = {3, 0, 0, false};
 
     (void)state;
     t.peer_is_slow = true;
@@ -615,7 +615,7 @@ test_ublk_deep_only_the_sweep_waits_behind_a_large_write(void **state)
 static void
 test_ublk_threads_follow_the_host_and_the_key(void **state)
 {
-    const struct ublk_device usual = {3, 128, 256 * KiB};
+    const struct ublk_device usual = {3, 128, 256 * KiB, false};
 
     (void)state;
     assert_int_equal(ublk_count_threads(&usual, 0, "7.1.3", 2), 1);
@@ -784,9 +784,7 @@ test_ublk_pool_follows_the_memory_and_the_load(void **state)
 #define UBLK(name)                                                             \
     cmocka_unit_test_setup_teardown(name, setup_device, teardown_device)
 #define THREADS(name)                                                          \
-    {                                                                          \
-#name " (threads)", name, setup_threads, teardown_device, NULL         \
-    }
+    {#name " (threads)", name, setup_threads, teardown_device, NULL}
 
 int
 main(void)

@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: BSD-3-Clause */
+/* Calls that may wait for ever are made by a child, which is left behind then. */
+#ifndef DETOUR_DEVICE_CHILD_H
+#define DETOUR_DEVICE_CHILD_H
+
+/* child_try - run act in a child, and wait for up to ms.
+ *
+ * returns: what act does, 0 or -errno
+ * errors:  -ETIMEDOUT it is still running; -EINTR it was killed */
+int child_try(unsigned ms, int (*act)(const void *opaque), const void *opaque);
+
+#endif
