@@ -56,7 +56,7 @@ PATH=$dir/bin:$PATH HOME=$dir LC_ALL=C.UTF-8 ANSIBLE_REMOTE_TMP=$dir \
 
 # ---- a new array, and a retired LUN ---------------------------------------------
 
-# guards LUNS - on a host that has the LUN old.  The files that they read are in a namespace.
+# guards LUNS - on a host that has the LUN old, and had the LUN former.  The files that they read are in a namespace.
 guards() {
     cat >"$dir/guards.yml" <<END
 - hosts: detour
@@ -66,10 +66,12 @@ guards() {
 END
     echo 'detour: {hosts: {h1: {detour_number: 1, detour_addresses: 127.0.0.1}}}' >"$dir/inventory.yml"
     PATH=$dir/bin:$PATH HOME=$dir LC_ALL=C.UTF-8 ANSIBLE_REMOTE_TMP=$dir ANSIBLE_ROLES_PATH=deploy/ansible/roles \
-        unshare --mount --map-root-user sh -ec "mkdir -p $dir/dev/detour; touch $dir/dev/detour/old
+        unshare --mount --map-root-user sh -ec "mkdir -p $dir/dev/detour $dir/dev/disk/by-id
+        touch $dir/dev/detour/old $dir/dev/disk/by-id/dm-uuid-part1-mpath-36a
         for name in null urandom; do touch $dir/dev/\$name; mount --bind /dev/\$name $dir/dev/\$name; done
         mkdir -p $dir/dev/shm; mount --rbind $dir/dev /dev
         mount -t tmpfs lib /var/lib; mkdir /var/lib/detour; touch /var/lib/detour/arrays
+        mkdir /var/lib/detour-ansible; echo mpath-36a >/var/lib/detour-ansible/former
         ansible-playbook --connection local -i $dir/inventory.yml $dir/guards.yml"
 }
 
@@ -83,6 +85,8 @@ if unshare --mount --map-root-user true 2>/dev/null; then
     echo '  vg' >"$dir/group"
     retiring='{old: {device: /dev/a, state: retired}, more: {device: /dev/c}}'
     check_fails "a LUN in a volume group is not retired" 'old is in volume group vg' guards "$retiring"
+    check_fails "nor is one that was absent first" 'part1-mpath-36a is in volume group vg' \
+        guards '{old: {device: /dev/a}, former: {device: /dev/b, state: retired}}'
     : >"$dir/group"
     check "an empty one is, beside a new LUN of a known array" guards "$retiring"
 fi

@@ -18,15 +18,12 @@
     - item.settings.fence == 'pr' and first[:1] == [detour_self]
     - ('[lun ' ~ item.name ~ ']') in detour_loaded.splitlines()
 
-# Only in the run that retires it, because another LUN can get the device's name later.
-- name: Remove the devices of the retired LUNs
-  ansible.builtin.script: remove-device {{ item.name | quote }} {{ item.settings.device | quote }}
-  register: detour_device_removed
-  changed_when: detour_device_removed.stdout | trim | length > 0
+- name: Remove the device of a retired LUN
+  ansible.builtin.include_tasks: retire.yml
   loop: "{{ detour_retired }}"
   loop_control:
-    label: "{{ item.name }}"
-  when: ('[lun ' ~ item.name ~ ']') in detour_loaded.splitlines()
+    loop_var: detour_lun
+    label: "{{ detour_lun.name }}"
 
 - name: Remove the keys of the hosts that have left
   vars:

@@ -80,3 +80,14 @@
     name: detour-plugin@{{ detour_lun.name }}
     state: stopped
     enabled: false
+
+# The LUN may be retired in a later run, and another one can have its device's name by then.
+- name: Record the multipath device of {{ detour_lun.name }}
+  ansible.builtin.shell: |
+    set -e
+    record={{ detour_absent_dir }}/{{ detour_lun.name | quote }}
+    device=$(realpath --canonicalize-missing {{ detour_lun.settings.device | quote }})
+    mkdir -p "${record%/*}"
+    grep -s ^mpath- "/sys/class/block/${device##*/}/dm/uuid" >"$record" || rm "$record"
+  changed_when: false
+  when: detour_lun.state == 'absent'

@@ -28,7 +28,7 @@
     path: "{{ item }}"
     state: absent
   loop: >-
-    {{ ['/etc/detour/detour.conf', '/var/cache/detour']
+    {{ ['/etc/detour/detour.conf', '/var/cache/detour', detour_absent_dir]
        + (['/etc/detour/key.pem', '/etc/detour/cert.pem', '/etc/detour/ca-crl.pem',
            '/etc/detour/ca-cert.pem'] if detour_pki_dir else [])
        + detour_records.files | map(attribute='path') | list }}

@@ -32,11 +32,15 @@
 # pvmove redirects only the writes of its own host, so the role moves no volume.
 - name: Refuse to retire a LUN that LVM still uses
   ansible.builtin.shell: |
-    for device in /dev/detour/{{ item.name }} /dev/detour/{{ item.name }}-part*; do
+    uuid=$(cat {{ detour_absent_dir }}/{{ item.name }} 2>/dev/null)
+    for device in /dev/detour/{{ item.name }} /dev/detour/{{ item.name }}-part* ${uuid:+/dev/disk/by-id/dm-uuid-*"$uuid"}; do
         [ -e "$device" ] || continue
         group=$(pvs --noheadings --options vg_name "$device" 2>/dev/null | tr -d ' ')
-        holders=$(cat /sys/class/block/"$(basename "$(realpath "$device")")"/holders/*/dm/name 2>/dev/null | xargs)
         [ -z "$group" ] || { echo "$device is in volume group $group: see Replace an array in docs/operations.md" >&2; exit 1; }
+        # multipath removes its own partitions.
+        holders=$(for holder in /sys/class/block/"$(basename "$(realpath "$device")")"/holders/*; do
+            grep -qs '^part[0-9]*-mpath-' "$holder/dm/uuid" || cat "$holder/dm/name" 2>/dev/null
+        done | xargs)
         [ -z "$holders" ] || { echo "$device still has $holders on this host: deactivate them" >&2; exit 1; }
     done
   loop: "{{ detour_retired }}"

@@ -73,6 +73,8 @@ detour_new_luns: >-
   {{ detour_wanted | selectattr('settings.fence', 'eq', 'pr') | selectattr('settings.device', 'match', '/')
      | map(attribute='name') | reject('in', detour_deployed.stdout | regex_findall('(?m)^.lun (.+)]$')) | list
      if detour_deployed.stdout else [] }}
+# For each LUN that is absent but not yet retired, a file with the UUID of its multipath device.
+detour_absent_dir: /var/lib/detour-ansible
 detour_retired: "{{ detour_all_luns | selectattr('retired') | selectattr('hosts', 'contains', detour_self) | list }}"
 
 detour_units: >-
