@@ -151,7 +151,7 @@ def watched(*later: Json) -> watch.Watch:
 
 class RealLuns(unittest.TestCase):
     def row(self, *later: Json) -> str:
-        return " ".join(report.luns_table(watched(*later)).splitlines()[1].split())
+        return " ".join(report.luns_table(watched(*later), []).splitlines()[1].split())
 
     def test_earlier_trouble_does_not_count(self) -> None:
         self.assertEqual((watched().failure(), watched().disturbance(), watched().missed_failover(["h1"])), ("", "", ""))
@@ -186,6 +186,14 @@ class RealLuns(unittest.TestCase):
     def test_a_fault_lasts_until_every_path_is_back(self) -> None:
         self.assertEqual(changes.lacking_paths({"p": 2}, {"p": status(paths="good failed")}), ["LUN data has 1 of its 2 paths"])
         self.assertEqual(changes.lacking_paths({"p": 1}, {"p": status(paths="good failed")}), [])
+
+    def test_a_silent_plugin_shows_no_path_and_a_stopped_one_needs_none(self) -> None:
+        (DIR / "plugin-data-main.sock").touch()
+        former = {"plugin-data-main": 2, "plugin-data-vm7": 2}
+        self.assertEqual(changes.lacking_paths(former, plugins.ask_all(DIR)), ["plugin-data-main does not answer"])
+
+    def test_the_table_names_the_hosts_that_were_left_out(self) -> None:
+        self.assertIn("h3, h4", report.luns_table(watched(), ["h3", "h4"]))
 
 
 unittest.main()

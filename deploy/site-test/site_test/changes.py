@@ -24,10 +24,16 @@ TURN_S = 8  # for one host to release the LUN, before the next one tries
 RELEASE_S = 120  # for the paths to return, and for the other hosts to stop
 
 
-def lacking_paths(former: dict[str, int], statuses: dict[str, Json]) -> list[str]:
-    """A text for each LUN with fewer paths than before."""
-    counts = ((status["lun"], plugins.good_paths(status), former.get(name, 0)) for name, status in statuses.items())
-    return sorted({f"LUN {lun} has {now} of its {before} paths" for lun, now, before in counts if now < before})
+def lacking_paths(former: dict[str, int], statuses: dict[str, Json | None]) -> list[str]:
+    """A text for each LUN that has fewer paths than before, or whose plugin cannot say."""
+    texts = set()
+    for name in former.keys() & statuses.keys():
+        status = statuses[name]
+        if not status:
+            texts.add(f"{name} does not answer")
+        elif (now := plugins.good_paths(status)) < former[name]:
+            texts.add(f"LUN {status['lun']} has {now} of its {former[name]} paths")
+    return sorted(texts)
 
 
 @dataclass
@@ -50,11 +56,11 @@ class Changes:
 
     # ---- paths ----------------------------------------------------------------
 
-    def statuses(self) -> dict[str, Json]:
-        return plugins.statuses(Path(self.rundir), instance.SOCKETS)
+    def statuses(self) -> dict[str, Json | None]:
+        return plugins.ask_all(Path(self.rundir), instance.SOCKETS)
 
     def count_paths(self) -> None:
-        self.paths = {name: plugins.good_paths(status) for name, status in self.statuses().items()}
+        self.paths = {name: plugins.good_paths(status) for name, status in self.statuses().items() if status}
         self.save()
 
     def take_offline(self, states: list[Path]) -> None:

@@ -94,6 +94,7 @@ class Run:
         self.options = options
         self.faults = Faults(options.cut, options.cut_one, options.restore, options.by_hand, options.outage)
         self.hosts: list[Host] = []  # this one first
+        self.unwatched: list[str] = []  # the hosts that --hosts leaves out
         self.array: Json = {}
         self.evidence: list[str] = []
 
@@ -106,6 +107,7 @@ class Run:
         for name in set(wanted) - set(own["hosts"]):
             raise Problem(f"{name} is not a host of detour.conf")
         others = [name for name in own["hosts"] if name in wanted and name != own["host"]]
+        self.unwatched = [name for name in own["hosts"] if name not in (own["host"], *others)]
         if not 1 <= len(others) < spare.HOSTS_MAX:
             raise Problem(f"the test needs 2 to {spare.HOSTS_MAX} hosts")
         say(f"Logging in to {', '.join(others)}")
@@ -240,7 +242,7 @@ def main(version: str) -> int:
 
     status, verdict = run.take_steps()
     left = run.clean_up()
-    lines = [report.table(run.steps, run.hosts[0].name), "", report.luns_table(run.test.watch), ""]
+    lines = [report.table(run.steps, run.hosts[0].name), "", report.luns_table(run.test.watch, run.unwatched), ""]
     lines += [f"faults: {report.kind_of_faults(run.faults)}"]
     lines += [f"left behind on {text}" for text in left]
     summary = "\n".join([*lines, f"verdict: {verdict}"])

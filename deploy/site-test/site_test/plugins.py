@@ -22,10 +22,14 @@ def ask(path: Path) -> Json | None:
     return None
 
 
+def ask_all(*directories: Path) -> dict[str, Json | None]:
+    """By the name of the socket.  A plugin that has stopped has none."""
+    return {path.stem: ask(path) for directory in directories for path in sorted(directory.glob("plugin-*.sock"))}
+
+
 def statuses(*directories: Path) -> dict[str, Json]:
-    """Of the plugins that answer, by the name of the socket."""
-    sockets = (path for directory in directories for path in sorted(directory.glob("plugin-*.sock")))
-    return {path.stem: status for path in sockets if (status := ask(path))}
+    """Of the plugins that answer."""
+    return {name: status for name, status in ask_all(*directories).items() if status}
 
 
 def good_paths(status: Json) -> int:

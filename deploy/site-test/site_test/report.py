@@ -71,12 +71,15 @@ def lun_cells(plugins: list[Plugin]) -> list[str]:
     return [pause, route, str(sum(plugin.errors for plugin in plugins))]
 
 
-def luns_table(watch: Watch) -> str:
-    """The LUNs of the VMs, over all steps."""
+def luns_table(watch: Watch, unwatched: list[str]) -> str:
+    """The LUNs of the VMs, over all steps.  unwatched: the cluster's other hosts."""
     rows = [["host", "LUN", "longest pause", "route", "errors"]]
     rows += [[host, lun, *lun_cells(plugins)] for (host, lun), plugins in sorted(watch.by_lun().items())]
     widths = [max(map(len, column)) for column in zip(*rows)]
-    return "\n".join("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
+    lines = ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+    if unwatched:
+        lines.append(f"The verdict does not cover the VMs on {', '.join(unwatched)}, which a fence can pause too.")
+    return "\n".join(lines)
 
 
 def result_file(surveys: dict[str, Json], array: Json, settings: dict[str, str], summary: str, evidence: list[str]) -> str:
