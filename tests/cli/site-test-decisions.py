@@ -105,6 +105,12 @@ class Decisions(unittest.TestCase):
         for status, output in (0, ""), (-9, ok), (2, "blockcheck: FAILED: no memory"):
             self.assertRaises(Problem, steps.judge, {"status": status, "output": output}, "")
 
+    def test_a_step_that_has_begun_is_not_called_not_run(self) -> None:
+        first, second = steps.Step("", "first", steps.Test.quiet), steps.Step("", "second", steps.Test.quiet)
+        test = mock.Mock(hosts=[], **{"rest.side_effect": Problem("interrupted")})
+        self.assertRaises(Problem, steps.Test.take, test, first)
+        self.assertRegex(report.table([first, second], "h1"), "first +stopped\nsecond +not run")
+
     def test_a_node_of_proxmox_is_reached_by_its_address_and_its_own_key(self) -> None:
         (DIR / "nodes/n2").mkdir(parents=True)
         (DIR / "nodes/n2/ssh_known_hosts").touch()

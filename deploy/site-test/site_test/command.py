@@ -194,7 +194,7 @@ class Run:
         except Failure as failure:
             # A host that has left the test erases the loads' data.  It then cannot
             # answer here, and the result is a Problem instead of a false Failure.
-            step.failed = True
+            step.outcome = "FAILED"
             self.collect_logs()
             self.evidence.insert(0, failure.evidence)
             raise

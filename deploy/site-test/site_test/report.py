@@ -52,7 +52,7 @@ def table(steps: list[Step], victim: str) -> str:
         if step.pauses_ms:
             cells = f"{step.pauses_ms[0] / 1000:6.1f} s  {max(step.pauses_ms[1:]) / 1000:9.1f} s"
         else:
-            cells = f"{'FAILED' if step.failed else 'not run':>8}" + (f": {step.left_out}" if step.left_out else "")
+            cells = f"{step.outcome:>8}" + (f": {step.left_out}" if step.left_out else "")
         lines.append(f"{step.title:{width}}  {cells}")
     return "\n".join(lines)
 

@@ -54,7 +54,7 @@ class Step:
     action: Callable[["Test"], None]
     left_out: str = ""  # why
     pauses_ms: list[int] = field(default_factory=list)  # by host, once it has passed
-    failed: bool = False
+    outcome: str = "not run"  # unless it has passed
 
 
 def not_ready(status: Json, peers: int) -> str:
@@ -252,6 +252,7 @@ class Test:
 
     def take(self, step: Step) -> None:
         self.await_cluster()
+        step.outcome = "stopped"
         call_all(self.hosts, "start_load")
         self.rest(2)
         step.action(self)
