@@ -12,7 +12,8 @@ LOADED    := tests/tools/liar.c tests/tools/holdwrites.c tests/tools/fastclock.c
 TOOLS     := $(patsubst %.c,$(BUILD)/%,$(filter-out $(LOADED),\
              $(wildcard tests/tools/*.c))) $(patsubst %.c,$(BUILD)/%.so,$(LOADED))
 TOOLS     += $(BUILD)/tests/vhost/nbdkit-vhost-plugin.so
-BENCH     := $(addprefix $(BUILD)/tests/bench/,tls-stream requests vhost-load busy-vms locks.so)
+BENCH     := $(addprefix $(BUILD)/tests/bench/,tls-stream requests vhost-load busy-vms nbd-cost \
+             locks.so)
 
 # The parts of large tools, apart from their options, for unit tests too.
 TOOL_LIBS := $(BUILD)/libblockcheck.a $(BUILD)/libarray.a

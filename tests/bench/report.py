@@ -19,6 +19,7 @@ import sys
 from typing import Callable
 
 STACKS = ["nbdkit-tls", "qemu-tls", "stunnel"]
+FEATURES = ["features-file", "features-disk"]
 DIRECT = ["qemu-native", "qemu-uring", "storage-daemon"]
 
 
@@ -242,6 +243,32 @@ def cores_goals(goals: Goals, bench: Bench) -> None:
                   False, note=f"{ours:,.0f} and {theirs:,.0f} instructions")
 
 
+def least_ratio(bench: Bench, job: str, ours: str, others: list[str], field: str) -> float:
+    """The least of the others' figures over ours; the median of the rounds."""
+    return float(median(map(min, zip(*(bench.ratios(job, other, ours, field)
+                                       for other in others)))))
+
+
+def stack_goals(goals: Goals, bench: Bench) -> None:
+    for job in bench.jobs:
+        _, kib, depth = job.split(":")
+        for field, what, limit, applies in (
+                ("busiest_us_op", "on its busiest thread", 2, int(kib) >= 128),
+                ("cpu_us_op", "in all", 1, int(depth) > 1)):
+            if applies:
+                goals.add(f"redirected {job}: the best stack's CPU time {what}, over ours",
+                          least_ratio(bench, job, "socket-peer", STACKS, field), limit, True)
+
+
+def feature_goals(goals: Goals, name: str, bench: Bench) -> None:
+    for ours, other in (("socket", "qemu-native"), ("detour", "qemu-native"),
+                        ("socket-peer", "qemu-tls")):
+        ratio, job = max((median(bench.ratios(job, ours, other, "cpu_us_op")), job)
+                         for job in bench.jobs)
+        goals.add(f"{name}, {ours}: CPU time of the worst job, of {other}'s",
+                  ratio, 2, False, note=job)
+
+
 def tls_goals(goals, rows):
     bench = Bench(rows, "tls")
     alone = {job: [r for r in rows if r["bench"] == "tls" and
@@ -369,6 +396,19 @@ def commit_text(bench: Bench) -> list[str]:
     return lines
 
 
+def cpu_time_text(name: str, bench: Bench) -> list[str]:
+    fields = ["cpu_us_op"] + ["busiest_us_op"] * (name == "stacks")
+    lines = ["", f"### {name}", "",
+             "CPU µs for each request or command; in stacks also of the busiest thread.", "",
+             "| job | " + " | ".join(bench.servers) + " |",
+             "|---" * (len(bench.servers) + 1) + "|"]
+    for job in bench.jobs:
+        lines.append(f"| {job} | " + " | ".join(
+            "; ".join(f"{bench.median(job, s, field):,.0f}" for field in fields)
+            for s in bench.servers) + " |")
+    return lines
+
+
 def cores_text(bench: Bench, rows: list[dict]) -> list[str]:
     fields = ("elapsed", "loops", "busiest")
     lines = ["", "### cores", "", "Instructions for each request.", "",
@@ -423,6 +463,9 @@ def page_text(result, benches, tables, goals, switches):
     for name in ("drivers", "multipath", "latency"):
         if guest := Bench(result["rows"], name):
             lines += guest_text(name, guest)
+    for name in ["stacks"] + FEATURES:
+        if timed := Bench(result["rows"], name):
+            lines += cpu_time_text(name, timed)
     if commit := Bench(result["rows"], "commit"):
         lines += commit_text(commit)
     if cores := Bench(result["rows"], "cores"):
@@ -492,6 +535,11 @@ def judge(rows):
         cores_goals(goals, cores)
     if "redirected" in tables:
         speed_goals(goals, "redirected", tables["redirected"], 1.5)
+    if stacks := Bench(rows, "stacks"):
+        stack_goals(goals, stacks)
+    for name in FEATURES:
+        if features := Bench(rows, name):
+            feature_goals(goals, name, features)
     tls_goals(goals, rows)
     switches = switch_table(rows)
     switch_goals(goals, switches)

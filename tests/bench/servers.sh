@@ -123,7 +123,7 @@ up_redirected() { # NAME
 
 up_qemu() { # NAME AIO
     serve "$1" qemu-nbd --persistent --shared=32 --format=raw --cache=none \
-        --aio="$2" --socket="$LAB_RUN/$1.nbd" "$DEVICE"
+        --aio="$2" --discard=unmap --socket="$LAB_RUN/$1.nbd" "$DEVICE"
     URI[$1]=$(unix "$1")
 }
 
@@ -165,6 +165,12 @@ up_nbdkit_file() {
     BUFFERED[nbdkit-file]=1
 }
 
+# What nbdkit itself costs.
+up_nbdkit_lun() {
+    serve nbdkit-lun nbdkit -f -U "$LAB_RUN/nbdkit-lun.nbd" file "$DEVICE"
+    URI[nbdkit-lun]=$(unix nbdkit-lun)
+}
+
 # The file names that GnuTLS servers want.
 server_creds() {
     local dir=$LAB_DIR/creds
@@ -197,9 +203,16 @@ up_nbdkit_tls() {
     bridge nbdkit-tls 10901
 }
 
+# qemu-nbd 7.2 sets no TCP_NODELAY with TLS, so single requests would wait for 40 ms.  Its
+# connections inherit that option from a socket that it gets as from systemd.
 up_qemu_tls() {
-    serve qemu-tls.back qemu-nbd --persistent --shared=32 --format=raw \
-        --cache=none --aio=native --bind="$(address b net1)" --port=10902 \
+    serve qemu-tls.back python3 -c 'import os, socket, sys
+listener = socket.create_server((sys.argv[1], 10902))
+listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+os.dup2(os.dup(listener.fileno()), 3)
+os.execvpe(sys.argv[2], sys.argv[2:], {**os.environ, "LISTEN_FDS": "1", "LISTEN_PID": str(os.getpid())})
+' "$(address b net1)" qemu-nbd --persistent --shared=32 --format=raw \
+        --cache=none --aio=native --discard=unmap \
         --object "tls-creds-x509,id=tls,endpoint=server,dir=$(server_creds),verify-peer=yes" \
         --tls-creds=tls "$DEVICE"
     bridge qemu-tls 10902
@@ -275,6 +288,7 @@ servers_down() {
         *) lab_kill "$name" KILL ;; # tgtd does not end otherwise
         esac
     done
+    rm -f "$LAB_RUN"/*.nbd # nbdkit replaces no socket
     URI=() PIDS=()
 }
 

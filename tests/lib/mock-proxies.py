@@ -1,16 +1,20 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """Proxies that answer NBD_OPT_INFO over TLS for any LUN, and serve no data.
 
+The last number of an address names the host.  It holds no writes, and fences at once.
 Prints "ready", then a line for each connection and each query.
 """
 
 import argparse
+import json
 import socket
 import socketserver
 import ssl
 import struct
 import sys
 import threading
+import time
+import urllib.parse
 
 PORT = 10810
 OPT_STARTTLS, OPT_INFO = 5, 6
@@ -27,6 +31,7 @@ args = parser.parse_args()
 context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 context.load_cert_chain(f"{args.tls}-cert.pem", f"{args.tls}-key.pem")
 log_lock = threading.Lock()
+fenced_at: dict[str, float] = {}  # by export
 
 
 def log(line: str) -> None:
@@ -48,7 +53,23 @@ def reply(option: int, kind: int, data: bytes = b"") -> bytes:
     return struct.pack(">QIII", 0x3E889045565A9, option, kind, len(data)) + data
 
 
-def describe(export: str) -> bytes:
+def answer(export: str, question: dict[str, str]) -> dict[str, object]:
+    address, lun = export.split("=")
+    if question["ask"] == "writes":
+        share = {"lun": lun, "state": "serving", "reason": "registered", "settled": True,
+                 "inherited": False, "unfenced": False, "lun_status": {"orphans": 0},
+                 "sessions": [], "idle_s": 9.5, "register_failed": False}
+        return {"host": "h" + address.split(".")[-1], "luns": [share]}
+    if question["ask"] == "fence":
+        fenced_at[export] = time.monotonic()
+    host = {"key": export not in fenced_at, "fenced": export in fenced_at, "heard_s": 99.5}
+    report = {"id": "naa.1", "ready": True, "hosts": [host for _ in question["fence"].split(",")]}
+    if export in fenced_at:
+        report["fence"] = {"repeats": 0, "state": "done", "age_s": time.monotonic() - fenced_at[export]}
+    return report
+
+
+def describe(export: str, question: dict[str, str]) -> bytes:
     log(f"query {export}")
     if export == args.hang_up:
         raise ConnectionError
@@ -57,6 +78,8 @@ def describe(export: str) -> bytes:
     size = 512 if export == args.shrink else 2**20
     wwid = b"naa.2" if export == args.other_lun else b"naa.1"
     text = b"detour 1 id=%s state=serving load=0 sessions=0 flush=native" % wwid
+    if question.get("ask") in ("writes", "fenced", "fence"):
+        text = json.dumps(answer(export, question), separators=(",", ":")).encode()
     return (
         reply(OPT_INFO, REP_INFO, struct.pack(">HQH", INFO_EXPORT, size, 1))
         + reply(OPT_INFO, REP_INFO, struct.pack(">H", INFO_DESCRIPTION) + text)
@@ -79,8 +102,9 @@ class Proxy(socketserver.BaseRequestHandler):
                     sock.sendall(reply(option, REP_ACK))
                     sock = context.wrap_socket(sock, server_side=True)
                 elif option == OPT_INFO:
-                    lun = data[4:].split(b"?")[0].decode()
-                    sock.sendall(describe(f"{address}={lun}"))
+                    name = data[4:4 + int.from_bytes(data[:4], "big")].decode()
+                    lun, _, query = name.partition("?")
+                    sock.sendall(describe(f"{address}={lun}", dict(urllib.parse.parse_qsl(query))))
                 else:
                     sock.sendall(reply(option, REP_UNSUPPORTED))
         except OSError:
