@@ -31,6 +31,7 @@ install: all
 	install -m 644 -t $(SHARE)/doc/detour LICENSE
 	deploy/install-units "$(DESTDIR)" "$(PREFIX)" "$(SBINDIR)"
 	sed -i 's/$(subst .,\.,$(VERSION))/$(REPORTED)/' $(addprefix $(DESTDIR),$(STAMPED))
+	[ -n "$(DESTDIR)" ] || deploy/ha/vm-hook --attach
 
 # What install would put there now; configuration and state stay.
 uninstall: all

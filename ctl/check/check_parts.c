@@ -8,7 +8,8 @@
 #include "ctl/system/text.h"
 #include "ctl/system/tool.h"
 
-#define WANTS "/etc/systemd/system/multi-user.target.wants"
+#define WANTS   "/etc/systemd/system/multi-user.target.wants"
+#define VM_HOOK "detour[-/]vm-hook"
 
 /* Our own links, and those that the manual has an administrator make. */
 static void
@@ -34,6 +35,43 @@ check_links(struct check *k)
                 "Reinstall detour's packages, or correct or remove the link.",
                 "The link's target, %s, is missing or unusable.", to);
     }
+}
+
+/* A link to detour's hook, or a script that calls it, such as the one that the
+ * package's removal leaves.  check_links reports a link that dangles. */
+static bool
+runs_vm_hook(const struct check *k, const char *hook)
+{
+    TEXT *path = text_format("%s%s", k->sysroot, hook);
+    const struct tool grep = {
+        .argv = TOOL_ARGV("grep", "-qs", "-D", "skip", VM_HOOK, path)};
+    TEXT *said = nullptr;
+    char to[PATH_MAX] = "";
+
+    if (readlink(path, to, sizeof to - 1) > 0 && text_matches(VM_HOOK, to))
+        return true;
+    return text_exists(k->sysroot, "/usr/sbin/detour-vm-hoo[k]") &&
+           access(path, X_OK) == 0 && tool_run(&grep, &said) >= 0;
+}
+
+/* Pacemaker starts the units itself, and waits without the hook. */
+static void
+check_vm_hook(struct check *k)
+{
+    json_auto_t *hooks =
+        text_glob(k->sysroot, "/etc/libvirt/hooks/{qem[u],qemu.d/*}");
+
+    if (!text_exists(k->sysroot, "/etc/libvirt/qemu.con[f]") ||
+        !text_exists(k->sysroot, WANTS "/detour-{plugin,vhost}@*.service"))
+        return;
+    TEXT_EACH(hook, hooks)
+        if (runs_vm_hook(k, hook))
+            return;
+    check_named(k, "no-vm-hook", CHECK_RISK, "libvirt",
+                "Install the package detour-health, and run detour-vm-hook "
+                "--attach.",
+                "libvirt does not run detour's hook, so a VM can start while a "
+                "dead host's writes are still in flight.");
 }
 
 static bool
@@ -82,6 +120,7 @@ check_parts(struct check *k)
     bool plugins = false;
 
     check_links(k);
+    check_vm_hook(k);
     check_vhost_disks(k);
     for (size_t i = 0; i < k->nluns; i++) {
         const char *lun = k->luns[i].config->name;

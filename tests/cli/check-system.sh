@@ -98,6 +98,33 @@ lun_keys=path_fence=no expect "only path_fence needs one" ""
 without_keep_alive pcie
 expect "a local controller needs none" ""
 
+topic="detour's hook, so"
+hooks=/etc/libvirt/hooks
+with_plugin() { put /etc/systemd/system/multi-user.target.wants/detour-plugin@vmstore.service ""; }
+with_libvirt() { put /etc/libvirt/qemu.conf "" && put /usr/sbin/detour-vm-hook "" && with_plugin; }
+hook() { DESTDIR=$ROOT "$TOP/deploy/ha/vm-hook" "$1"; }
+with_plugin
+expect "a host without libvirt needs no hook for it" ""
+put /etc/libvirt/qemu.conf ""
+expect "nor does one without an enabled plugin" ""
+with_libvirt
+expect "libvirt lacks the hook" '^warning: libvirt does not run'
+with_libvirt
+put $hooks/qemu 'echo mine' && chmod +x "$ROOT$hooks/qemu"
+expect "another hook is no substitute" '^warning: libvirt does not run'
+with_libvirt
+hook --attach
+expect "the remedy works" ""
+with_libvirt
+hook --attach && hook --detach && rm "$ROOT/usr/sbin/detour-vm-hook"
+expect "the hook's package was removed" '^warning: libvirt does not run'
+with_libvirt
+put $hooks/qemu 'exec /usr/sbin/detour-vm-hook "$@"' && chmod +x "$ROOT$hooks/qemu"
+expect "so does a script that calls the hook" ""
+with_libvirt
+put $hooks/qemu 'exec /usr/sbin/detour-vm-hook "$@"'
+expect "unless it is not executable" '^warning: libvirt does not run'
+
 topic='iostats'
 put /sys/class/block/sdb/queue/iostats 1
 put /sys/class/block/sdz/queue/iostats 0

@@ -3,7 +3,7 @@
 # tier: deploy; needs: root namespaces libvirtd virsh qemu-system-x86_64
 # The hook that keeps a VM from starting too early, under two real libvirt
 # daemons, each in namespaces of its own, and a VM that migrates between them.
-# A stand-in: detourctl, which says that h2 is silent, and not clear.
+# Stand-ins: systemctl, and detourctl, which says that h2 is silent, and not clear.
 set -u
 
 TOP=$(realpath "$(dirname "$0")/../..")
@@ -24,7 +24,15 @@ cat >"$dir/bin/detourctl" <<'END'
 #!/bin/sh
 [ "$1 $2" != 'gone --any' ] || { echo 'not clear: h2 has left writes' && exit 1; }
 END
-chmod +x "$dir/bin/detourctl"
+cat >"$dir/bin/systemctl" <<'END'
+#!/bin/sh
+case $* in
+'--quiet is-active libvirtd') ;;
+'reload libvirtd') kill -HUP "$LIBVIRTD" ;; # as its unit does
+*) exit 3 ;;
+esac
+END
+chmod +x "$dir"/bin/*
 cat >"$dir/vm.xml" <<'END'
 <domain type='qemu'>
   <name>vm7</name>
@@ -57,7 +65,7 @@ set -e
 sed 's/patience=.*/patience=1s/' "$HOOK" >"$DIR/$HOST/hook"
 chmod +x "$DIR/$HOST/hook"
 mount -t tmpfs etc /mnt
-mkdir /mnt/new /mnt/work
+mkdir /mnt/{new,work,sbin,sbin-work}
 mount -t overlay etc -o lowerdir=/etc,upperdir=/mnt/new,workdir=/mnt/work /etc
 for d in lib cache log; do
     mount -t tmpfs $d /var/$d
@@ -66,9 +74,11 @@ done
 mount --bind "$DIR/$HOST/run" /run
 hostname "$HOST"
 getent passwd libvirt-qemu || useradd --no-create-home libvirt-qemu
-mkdir -p /etc/libvirt/hooks/qemu.d
-cp "$DIR/$HOST/hook" /etc/libvirt/hooks/qemu.d/detour
-install /dev/stdin /etc/libvirt/hooks/qemu.d/before <<HOOK
+mount -t overlay sbin -o lowerdir=/usr/sbin,upperdir=/mnt/sbin,workdir=/mnt/sbin-work /usr/sbin
+cp "$DIR/$HOST/hook" /usr/sbin/detour-vm-hook
+rm -rf /etc/libvirt/hooks
+install -D /dev/null /run/detour/proxy.sock
+install /dev/stdin /run/before <<HOOK
 #!/bin/sh
 cat >/dev/null
 [ ! -p $DIR/$HOST/interrupt ] || : >$DIR/$HOST/interrupt
@@ -88,6 +98,11 @@ namespaces = []
 stdio_handler = "file"
 CONF
 libvirtd --config /etc/libvirt/libvirtd.conf &
+# The package is installed while libvirtd runs without any hook.
+until [ -e /run/install ]; do sleep 0.1; done
+LIBVIRTD=$! detour-vm-hook --attach
+cp /run/before /etc/libvirt/hooks/qemu.d
+rm /run/install
 while kill -0 $!; do # a VM that has ended must be reaped, or libvirtd waits for it
     wait -n || :
     sleep 0.1
@@ -128,6 +143,13 @@ for host in a b; do
         skip_all "libvirtd does not run here"
     }
     on $host define "$dir/vm.xml"
+done
+check "without the hook, a VM starts although h2 may have left writes" on a start vm7
+on a destroy vm7
+for host in a b; do
+    touch "$dir/$host/run/install"
+    timeout 30 sh -c "while [ -e $dir/$host/run/install ]; do sleep 0.1; done"
+    answers $host
 done
 check "a VM does not start while h2 may have left writes" refused a
 check "a VM that does not use detour starts" on a create "$dir/other.xml"

@@ -21,7 +21,7 @@ chmod +x "$dir/bin/detourctl"
 # The same hook, with folders of ours and less patience.
 sed "s|/etc/detour|$dir/etc|g
     s|/dev/detour|$dir/dev|; s|/usr/libexec/detour|$dir/libexec|
-    s|/run/|$dir/run/|
+    s|/run/|$dir/run/|; s|/etc/systemd/system|$dir/units|
     s/-ge 600 /-ge 0 /
     s/patience=300s/patience=60s/; t
     s/patience=.*/patience=1s/" "$TOP/deploy/ha/vm-hook" >"$dir/hook"
@@ -63,9 +63,17 @@ LUN_KEYS='fence = drain' # these proxies cannot fence
 host h1 ''
 host h2 ''
 proxmox "nothing answers: no start" 1 'its proxy does not answer'
+libvirt "no unit is enabled and nothing runs: a VM starts" 0 '^$'
+enabled=$dir/units/multi-user.target.wants/detour-plugin@vm1.service
+install -D /dev/null "$enabled"
 libvirt "nothing answers: no start" 1 'its proxy does not answer'
+rm "$enabled"
 mv "$dir/h1/detour.conf"{,.away}
 proxmox "no configuration: no start" 1 'detour.conf.*VM 100 is not started'
+libvirt "only the packages are installed: a VM starts" 0 '^$'
+touch "$dir/etc/detour.conf"
+libvirt "an unusable configuration: no start" 1 'VM vm7 is not started'
+rm "$dir/etc/detour.conf"
 mv "$dir/h1/detour.conf"{.away,}
 has 0
 start h1 proxy
@@ -198,4 +206,15 @@ check "the hook is installed where AppArmor lets libvirtd run programs" \
     test -x "$deploy/usr/sbin/detour-vm-hook"
 check "and at its released path" \
     cmp "$deploy"/usr/{sbin/detour-vm-hook,local/share/detour/vm-hook}
+
+hooks=$deploy/etc/libvirt/hooks
+attach() { DESTDIR=$deploy "$deploy/usr/sbin/detour-vm-hook" --attach && readlink "$hooks/qemu.d/detour"; }
+is "--attach links it, also before libvirt is installed" "$(attach)" /usr/sbin/detour-vm-hook
+is "and can be repeated" "$(attach)" /usr/sbin/detour-vm-hook
+rm "$hooks/qemu.d/detour"
+ln -s "$deploy/usr/sbin/detour-vm-hook" "$hooks/qemu"
+is "a link of another name is enough" "$(attach)" ""
+rm "$hooks/qemu"
+echo 'echo mine' >"$hooks/qemu"
+is "another hook stays as it is" "$(attach && cat "$hooks/qemu")" $'/usr/sbin/detour-vm-hook\necho mine'
 tap_end

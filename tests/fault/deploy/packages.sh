@@ -38,6 +38,8 @@ done
 is "nothing runs, or will, before there is a configuration" "$(ours a)" ""
 machine a systemctl preset detour-proxy detour-health 2>/dev/null
 is "nor at the first boot of an image" "$(ours a)" ""
+hook=/etc/libvirt/hooks/qemu.d/detour
+check "libvirt has the hook, which lets VMs start meanwhile" machine a sh -c "$hook vm prepare begin - </dev/null"
 
 for h in "${LAB_HOSTS[@]}"; do
     machine_config "$h"
@@ -79,5 +81,6 @@ check "a plain initiator writes to it" in_host b qemu-io -f raw -c 'write 0 4k' 
 for h in "${LAB_HOSTS[@]}"; do
     is "no unit failed on $h" "$(machine "$h" systemctl --failed --plain --no-legend)" ""
 done
+check "a purge removes the hook" machine a sh -c "dpkg --purge detour-health && ! ls $hook"
 machines_off
 lab_end

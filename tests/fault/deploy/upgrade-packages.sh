@@ -80,7 +80,7 @@ done
 turn a b "$new" "$(<"$new/.version")"
 turn b a "$new" "$(<"$new/.version")"
 hook=/etc/libvirt/hooks/qemu.d/detour
-machine a sh -c "mkdir -p ${hook%/*} && ln -s /usr/sbin/detour-vm-hook $hook"
+check "the upgrade has linked libvirt's hook" machine a test -L $hook
 turn a b "$old" "$old_version" --allow-downgrades
 check "libvirt's hook runs after the rollback" machine a $hook vm stopped end -
 turn b a "$old" "$old_version" --allow-downgrades

@@ -67,7 +67,8 @@ detour_renew_certificates: false
 detour_arrays_from: ""
 
 # Where libvirt is installed, keep VMs from starting while a dead host's writes
-# may be in flight: see detour-vm-hook(8).
+# may be in flight: see detour-vm-hook(8).  Without the hook, each host raises an
+# alarm until you run "detourctl accept no-vm-hook".
 detour_libvirt_hook: true
 
 # Seconds to wait for a LUN, and for the peers.

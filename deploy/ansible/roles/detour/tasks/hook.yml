@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-# The hook takes a host without detour for a dead one, and then keeps VMs from
-# starting.  So it is installed only after all hosts are set up.
+# The package links the hook once.  This restores the link, or removes it.
 ---
 - name: Look for libvirt
   ansible.builtin.stat:
