@@ -44,6 +44,23 @@ check_scsi_timers(struct check *k, const char *parent)
     check_scsi_timer(k, fc, "Set fast_io_fail_tmo in multipath.conf to 5.");
 }
 
+/* The packages set it, but lpfc reads its parameters only when it is loaded. */
+static void
+check_abort_wait(struct check *k, const char *parent)
+{
+    TEXT *path =
+        text_format("/sys/class/scsi_host/%s/lpfc_fcp_wait_abts_rsp", parent);
+
+    if (is_zero(k, path))
+        check_named(k, "lpfc-abort", CHECK_WARNING, "transport",
+                    "Reboot this host. If this warning stays, copy detour.conf "
+                    "from lib/modprobe.d to /etc/modprobe.d, and rebuild the "
+                    "initramfs.",
+                    "%s is 0: if a link loses frames, Linux can repeat a write "
+                    "that the array still holds.",
+                    path);
+}
+
 /* A PCIe controller has no keep alive timer, and no connection to lose. */
 static void
 check_keep_alive(struct check *k, const char *parent)
@@ -73,6 +90,7 @@ check_lost_path_timers(struct check *k)
             disk_add_parents(parents, k->sysroot, top);
         TEXT_EACH(parent, parents) {
             check_keep_alive(k, parent);
+            check_abort_wait(k, parent);
             if (l->fence == CONFIG_FENCE_PR)
                 check_scsi_timers(k, parent);
         }

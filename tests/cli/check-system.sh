@@ -86,6 +86,13 @@ for keys in path_fence=no fence=drain; do
 done
 fabrics 0
 expect "nor on NVMe" ""
+lpfc() { fibre_channel 5 && put "/sys/class/scsi_host/$1/lpfc_fcp_wait_abts_rsp" "$2"; }
+lpfc host7 0
+expect "lpfc does not wait for its aborts" '^warning: .*host7/lpfc_fcp_wait_abts_rsp is 0'
+lpfc host7 1
+expect "it does after the next boot" ""
+lpfc host8 0
+expect "another HBA need not" ""
 without_keep_alive() {
     fabrics 5
     put /sys/class/nvme/nvme2/kato 0

@@ -41,6 +41,8 @@ is "with the licence and the manual" \
     "$(there | grep -cE '/doc/detour/(LICENSE|README.md|docs/libvirt.md)$')" 3
 is "the installed pages link to pages that exist" \
     "$(python3 tests/lib/manual.py - links "$dir"/root/usr/local/share/doc/detour/docs/*.md 2>&1)" ""
+is "with the option that makes lpfc wait for its aborts" \
+    "$(grep ^options "$dir/root/usr/local/lib/modprobe.d/detour.conf")" "options lpfc lpfc_fcp_wait_abts_rsp=1"
 version=$("$dir/root/usr/local/sbin/detourctl" --version | cut -d' ' -f2)
 for program in "$dir"/root/usr/{sbin,local/sbin,local/lib/nagios/plugins}/*detour*; do
     is "${program##*/} reports the version" "$("$program" --version)" "${program##*/} $version"

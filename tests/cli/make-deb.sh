@@ -23,6 +23,9 @@ is "each daemon has its unit" \
 is "the storage plugin and the AppArmor rule lie where they are read" \
     "$(holds detour-proxmox /usr/share/perl5/PVE/Storage/Custom/DetourPlugin.pm
         holds nbdkit-plugin-detour /etc/apparmor.d/abstractions/libvirt-qemu.d/detour)" $'1\n1'
+is "the initramfs gets the option of lpfc" \
+    "$(holds nbdkit-plugin-detour /usr/lib/modprobe.d/detour.conf
+        dpkg-deb --info "$dir"/deb/nbdkit-plugin-detour_*.deb triggers | grep -c ' update-initramfs$')" $'1\n1'
 is "each package checks before an upgrade" "$(for deb in "$dir"/deb/*.deb; do
     dpkg-deb --info "$deb" preinst | grep -c 'too old for an upgrade'
 done | xargs)" "1 1 1 1 1 1"
