@@ -78,6 +78,21 @@ check_keep_alive(struct check *k, const char *parent)
                   path);
 }
 
+/* nvme connect refuses 0, but sysfs of older kernels accepts it. */
+static void
+check_reconnect_delay(struct check *k, const char *parent)
+{
+    TEXT *path = text_format("/sys/class/nvme/%s/reconnect_delay", parent);
+
+    if (is_zero(k, path))
+        check_add(k, CHECK_PROBLEM, "transport",
+                  "Write 10 to that file, and correct the udev rule or script "
+                  "that changed it.",
+                  "%s is 0: a lost controller can return before detour notices "
+                  "that Linux has repeated its writes.",
+                  path);
+}
+
 void
 check_lost_path_timers(struct check *k)
 {
@@ -90,6 +105,7 @@ check_lost_path_timers(struct check *k)
             disk_add_parents(parents, k->sysroot, top);
         TEXT_EACH(parent, parents) {
             check_keep_alive(k, parent);
+            check_reconnect_delay(k, parent);
             check_abort_wait(k, parent);
             if (l->fence == CONFIG_FENCE_PR)
                 check_scsi_timers(k, parent);

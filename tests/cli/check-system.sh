@@ -104,6 +104,9 @@ without_keep_alive tcp
 lun_keys=path_fence=no expect "only path_fence needs one" ""
 without_keep_alive pcie
 expect "a local controller needs none" ""
+fabrics 5
+put /sys/class/nvme/nvme2/reconnect_delay 0
+expect "an NVMe controller reconnects at once" '^problem: .*nvme2/reconnect_delay is 0'
 
 topic="detour's hook, so"
 hooks=/etc/libvirt/hooks
