@@ -16,9 +16,11 @@ use JSON::PP qw(decode_json);
 use PVE::RESTEnvironment;
 use PVE::Tools;
 
+use Detour::FormerNodes;
+
 my $TESTED_API = 17;
 my $BOOT_WAIT_S = 300;  # for the device, and for the services that detourctl asks
-my $GONE_WAIT = '30m';  # the HA manager gives up on a guest that fails too often
+my $GONE_WAIT_M = 30;   # the HA manager gives up on a guest that fails too often
 my $IS_OFF = '/usr/libexec/detour/node-is-off';
 
 # Every command warns about any version but the node's own.  APIAGE says how many
@@ -138,11 +140,13 @@ sub refusal {
     return '';
 }
 
-# This storage holds no volumes, so Proxmox VE only displays its status.
+# This storage holds no volumes, so Proxmox VE only displays its status.  pvestatd asks
+# every ten seconds, also while the node has no quorum and cannot change a mark.
 sub status {
     my ($class, $storeid, $scfg) = @_;
     my @luns = luns($scfg);
 
+    eval { Detour::FormerNodes::update_marks() };
     return (0, 0, 0, !missing_devices(@luns) && route(@luns) eq 'local' ? 1 : 0);
 }
 
@@ -192,14 +196,17 @@ sub is_running {
     return eval { PVE::QemuServer::Helpers::vm_running_locally($vmid) } || eval { PVE::LXC::check_running($vmid) };
 }
 
+# The type and the guest of this task.  Its process is named after its UPID, which has both.
+# Source: RESTEnvironment.pm in pve-common.
+sub task { return $0 =~ /^task UPID(?::[^:]*){4}:(\w+):(\d*):/ }
+
 # A guest that runs here has passed the check, so its backup or snapshot need not wait.  Its
 # other tasks do, because they can attach a volume of a failed node's guest.
 #
-# A task's process is named after its UPID, which has the type and the guest.  The backup of several
-# guests has none there.  It locks one at a time before it activates any volume, and unlocks it before
-# it frees the fleecing images.  Source: RESTEnvironment.pm in pve-common, VZDump.pm in pve-manager.
+# The backup of several guests is a task without a guest.  It locks one at a time before it activates
+# any volume, and unlocks it before it frees the fleecing images.  Source: VZDump.pm in pve-manager.
 sub serves_running_guest {
-    my ($type, $vmid) = $0 =~ /^task UPID(?::[^:]*){4}:(\w+):(\d*):/ or return 0;
+    my ($type, $vmid) = task() or return 0;
 
     return !grep { !is_running($_) } $vmid || locked_guests() if $type eq 'vzdump';
     return $type =~ /^(qm|vz)(del)?snapshot$/ && is_running($vmid);
@@ -250,7 +257,7 @@ sub try_activate {
     my $status = PVE::Tools::run_command(
         [
             qw(detourctl gone --any --lun), $luns,
-            $wait ? ('--follow', '--wait', $GONE_WAIT) : (),
+            $wait ? ('--follow', '--wait', "${GONE_WAIT_M}m") : (),
             '--off-if', $IS_OFF,
         ],
         outfunc => sub { $wait ? print "$_[0]\n" : push @said, $_[0] },
@@ -274,6 +281,23 @@ sub waited_s {
     return time - ((stat $marker)[9] // time);
 }
 
+sub wait_for_former_nodes {
+    my ($storeid, $wait) = @_;
+    my (undef, $vmid) = task();
+    my $end = time + 60 * $GONE_WAIT_M;
+    my $last = '';
+
+    return if !$vmid || serves_running_guest();
+    Detour::FormerNodes::mark($vmid);
+    return if $ENV{PVE_MIGRATED_FROM};
+    while (my $reason = Detour::FormerNodes::obstacle($vmid)) {
+        die "storage '$storeid': $reason\n" if !$wait || time >= $end;
+        print "storage '$storeid' is waiting: $reason\n" if $reason ne $last;
+        $last = $reason;
+        sleep 1;
+    }
+}
+
 sub activate_storage {
     my ($class, $storeid, $scfg, $cache) = @_;
 
@@ -283,6 +307,7 @@ sub activate_storage {
     my $marker = "/run/$storeid.waiting";
     my $last = '';
 
+    wait_for_former_nodes($storeid, $wait);
     while (my $reason = try_activate($storeid, $scfg, $wait)) {
         die "storage '$storeid': $reason\n" if !$wait || waited_s($marker) >= $BOOT_WAIT_S;
         print "storage '$storeid' is waiting: $reason\n" if $reason ne $last;

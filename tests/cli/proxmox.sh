@@ -80,6 +80,59 @@ guest qemu-server/100 wait
 detour-proxmox disable >/dev/null
 is "a hookscript is removed on its guest's node" "$(calls '^on-node n2 qm set 100 --delete')" 1
 
+# ---- a killed guest moves ------------------------------------------------------
+
+marks=/etc/pve/priv/detour-guests-v1
+marked() { find $marks -type f -printf '%f\n' | sort | xargs; }
+# n2_has [OPENERS] - of guest 101's volume.  Guest 1010 runs there.
+n2_has() { printf '%s\n' "vg-vm--101--disk--0:${1-0}" vg-vm--1010--disk--0:1 >/run/open-n2; }
+# shellcheck disable=SC2016 # for the stand-in
+pve_program dmsetup 'cat "/run/open-${NODE-n1}"'
+boot() { timeout 30 pve-call task boot 101; }
+# killed_on_n2 - it has started there, and has moved here while its volume was still open.
+killed_on_n2() { NODE=n2 boot && n2_has 1 && : >/run/calls; }
+
+pve_reset
+rm -rf /etc/pve/qemu-server/*.conf
+detour-proxmox enable >/dev/null
+gone_says 0
+: >/run/open-n1
+echo 'scsi0: san:vm-101-disk-0,size=4M' >/etc/pve/qemu-server/101.conf
+killed_on_n2
+waits "a killed guest's start on another node" 'node n2 still has vm-101-disk-0 open' n2_has boot 101
+: >/run/calls
+boot
+is "its next start asks no node" "$? $(calls '^on-node') $(marked)" "0 0 101@n1"
+
+killed_on_n2
+check_fails "a task that cannot wait fails, and names the way out" "delete $marks/101@n2" \
+    timeout 30 pve-call task locked boot 101
+PVE_MIGRATED_FROM=n2 check "an incoming migration does not wait" boot
+sed -i 's/n2 1/n2 0/' /run/members
+check "an offline node is left to detourctl gone" boot
+sed -i 's/0$/1/' /run/members
+touch /run/bare-n2
+n2_has 0
+waits "while an online node does not answer, a start" 'node n2: cannot list' "rm /run/bare-n2" boot 101
+
+killed_on_n2
+install -D /dev/stdin /etc/pve/nodes/n2/qemu-server/102.conf <<<'scsi1: san:vm-101-disk-0,shared=1'
+check "a volume may be open for another guest there" boot
+rm -r /etc/pve/nodes $marks
+
+pvesm status >/dev/null
+is "a status call marks a guest that has started earlier" "$(marked)" 101@n1
+rm /etc/pve/qemu-server/101.conf
+echo vg-vm--101--disk--0:1 >/run/open-n1
+pvesm status >/dev/null
+is "the mark stays while the guest that has left has a volume open" "$(marked)" 101@n1
+echo vg-vm--101--disk--0:0 >/run/open-n1
+pvesm status >/dev/null
+is "and no longer" "$(marked)" ""
+boot
+detour-proxmox disable >/dev/null
+check "the whole way back removes the marks" test ! -e $marks
+
 # ---- is-off --------------------------------------------------------------------
 
 is_off() {

@@ -8,6 +8,7 @@ use warnings;
 use Exporter 'import';
 use List::Util qw(uniq);
 
+use Detour::FormerNodes;
 use Detour::Nodes qw(ask_nodes is_on_node read_file run_on);
 
 our @EXPORT_OK = qw(disable enable former_base lvm_storage read_config update_storages);
@@ -247,6 +248,7 @@ sub disable_everything {
     my $hooks = ask_nodes('hooks');
     my $changes = edit_config(\&disable_all);
 
+    Detour::FormerNodes::remove_marks();
     for my $node (sort keys %$hooks) {
         for my $hook ($hooks->{$node}->@*) {
             my ($tool, $id, $snapshot) = $hook->@{qw(tool id snapshot)};

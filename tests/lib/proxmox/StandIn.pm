@@ -5,7 +5,7 @@ use strict;
 use warnings;
 
 package PVE::INotify {
-    sub nodename { return $ENV{NODE} // 'n1' }
+    sub nodename { return (($ENV{NODE} // 'n1') =~ /(.*)/)[0] }    # untainted, as from uname()
 }
 
 package PVE::Cluster {

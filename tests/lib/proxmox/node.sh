@@ -43,7 +43,7 @@ pve_install() {
     cp -a /dev/{null,zero,urandom,random,fd,stdin,stdout,stderr} /run/pve/dev
     [[ ! -e /dev/fuse ]] || cp -a /dev/fuse /run/pve/dev
     mount --bind /run/pve/dev /dev || exit 1
-    mkdir -p /etc/{pve,detour} /var/lib/vz/snippets
+    mkdir -p /etc/{pve/priv,detour} /var/lib/vz/snippets
     install -D -m 644 -t "$PVE_MODULES/Storage/Custom" "$PVE_TOP/deploy/proxmox/DetourPlugin.pm"
     install -D -m 644 -t /usr/share/perl5/Detour "$PVE_TOP"/deploy/proxmox/Detour/*.pm
     install -t /usr/sbin "$PVE_TOP"/{deploy/proxmox/detour-proxmox,tests/lib/proxmox/pve-call}
