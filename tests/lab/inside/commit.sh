@@ -51,8 +51,9 @@ database_up() {
         lab_failed "no database on $1"
 }
 
+# pg_ctl returns before the server has exited.
 database_down() {
-    { postgresql pg_ctl stop -s && umount "$MNT"; } || lab_failed "the database does not stop"
+    { postgresql pg_ctl stop -s && eventually umount "$MNT"; } || lab_failed "the database does not stop"
 }
 
 create_database() {
