@@ -215,6 +215,11 @@ rm "$hooks/qemu.d/detour"
 ln -s "$deploy/usr/sbin/detour-vm-hook" "$hooks/qemu"
 is "a link of another name is enough" "$(attach)" ""
 rm "$hooks/qemu"
+install /dev/stdin "$hooks/qemu" <<<'exec /usr/sbin/detour-vm-hook "$@"'
+is "so is a script that calls it" "$(attach)" ""
+chmod -x "$hooks/qemu"
+is "unless libvirt cannot run that" "$(attach)" /usr/sbin/detour-vm-hook
+rm -f "$hooks/qemu.d/detour"
 echo 'echo mine' >"$hooks/qemu"
 is "another hook stays as it is" "$(attach && cat "$hooks/qemu")" $'/usr/sbin/detour-vm-hook\necho mine'
 tap_end
