@@ -44,10 +44,12 @@ key_newest(const uint64_t *keys, size_t n, unsigned cluster, unsigned host)
     return newest;
 }
 
+/* The mark of a single registration covers no other key.  Beside its own key, it is
+ * 0.3.0's receipt for a reset, which a running host of 0.6.0 may still have. */
 static bool
 is_retired(const uint64_t *keys, size_t n, uint64_t key)
 {
-    return key_is_ordinary(key) && (key_among(keys, n, key_stopped(key, 1)) ||
+    return key_is_ordinary(key) && (key == key_stopped(key, 1) ||
                                     key_among(keys, n, key_stopped(key, 2)));
 }
 

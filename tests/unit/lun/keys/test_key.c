@@ -100,13 +100,13 @@ may_write(uint64_t first, uint64_t second)
 }
 
 static void
-test_key_mark_covers_only_itself_and_its_own_key(void **state)
+test_key_only_a_complete_mark_ends_a_hosts_writes(void **state)
 {
     const uint64_t key = key_pack((struct key){1, 2, 5});
 
     (void)state;
     assert_false(may_write(key_stopped(key, 1), 0));
-    assert_false(may_write(key_stopped(key, 1), key));
+    assert_true(may_write(key_stopped(key, 1), key));
     assert_false(may_write(key_stopped(key, 2), key));
     assert_true(may_write(key, 0));
     assert_true(may_write(key_stopped(key, 2), 0));
@@ -126,7 +126,7 @@ main(void)
         cmocka_unit_test(test_key_of_others_is_left_alone),
         cmocka_unit_test(test_key_epochs_go_round_without_zero),
         cmocka_unit_test(test_key_newest_of_a_host),
-        cmocka_unit_test(test_key_mark_covers_only_itself_and_its_own_key),
+        cmocka_unit_test(test_key_only_a_complete_mark_ends_a_hosts_writes),
     };
 
     return cmocka_run_group_tests_name("key", tests, NULL, NULL);
