@@ -9,4 +9,10 @@
  * errors:  -ETIMEDOUT it is still running; -EINTR it was killed */
 int child_try(unsigned ms, int (*act)(const void *opaque), const void *opaque);
 
+/* child_reap - collect the children that have exited after their time limit.
+ *
+ * returns: false: one is still running
+ * threads: that of child_try */
+bool child_reap(void);
+
 #endif

@@ -104,6 +104,9 @@ through_follow(const struct driver *d, int n, const char *rundir,
     struct served told;
     struct stat st;
 
+    /* users_has hangs on a file of a dead NFS server, and so would each new child. */
+    if (!child_reap())
+        return;
     snprintf(request, sizeof request, THROUGH_REQUEST_FILE, rundir, s->pid);
     if (informed == s->pid || clock_ms() < due_ms || lstat(request, &st) < 0)
         return;
