@@ -515,6 +515,8 @@ note_removal(const struct device *d)
     if (d->driver == &driver_nbd) {
         dirty_unlimit(d->number);
         protection_follow(d->driver, d->number, d->rundir, false);
+        /* Since Linux 6.11, the number's next user would inherit the mark. */
+        (void)through_set(d->driver, d->number, false);
     }
     log_info("%s: /dev/%s was removed", d->name, d->mark);
 }

@@ -177,9 +177,14 @@ leave(int n, const char *mark, const struct served_by *by)
 static int
 end(int n, const struct served_by *by)
 {
+    int e;
+
     (void)by;
     dirty_unlimit(n);
-    return run(&(struct command){.what = NBD_CMD_DISCONNECT, .number = n});
+    e = run(&(struct command){.what = NBD_CMD_DISCONNECT, .number = n});
+    if (e == 0) /* for the number's next user; see attach */
+        (void)through_set(&driver_nbd, n, false);
+    return e;
 }
 
 /* ---- what sysfs tells ---------------------------------------------------- */

@@ -207,6 +207,12 @@ end_device
 restart_without_cache
 start_device
 is "a new device has the mark again" "$(mode $device)" "write through"
+if [[ $driver == nbd ]]; then
+    setting=$(flag $device)
+    end_device
+    is "the next user of its number does not inherit the mark" "$(in_host a cat "$setting")" "write back"
+    start_device
+fi
 lvm vgchange -ay san
 in_host a bash -c "$(sed -n '/^## Roll back/,/^## Up/s/^    //p' "$LAB_TOP/docs/upgrade.md")" >&2
 is "the rollback's commands reach the volume" "$(mode $volume)" "write back"
