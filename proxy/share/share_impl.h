@@ -66,6 +66,7 @@ struct share {
         uint32_t epoch;
         uint64_t seen_ms;
     } last_keys[LUN_MEMBERS_MAX];            /* on NVMe, likewise */
+    uint64_t writer_ms[LUN_MEMBERS_MAX];     /* key_may_write held then; or 0 */
     char blocked[CONFIG_NAME_MAX + 1];       /* share_note_start */
     uint64_t blocked_ms;                     /* when that was reported */
     struct {
