@@ -51,6 +51,7 @@ struct inquiry {
     uint64_t began_ms;
     uint64_t off_ms[CONFIG_HOSTS_MAX]; /* it was first seen to be off; or 0 */
     bool alive[CONFIG_HOSTS_MAX]; /* said to be off, and answers */
+    bool pending[CONFIG_HOSTS_MAX]; /* gone_word.was_pending */
     uint64_t power_ms;            /* when switches were last asked; 0: never */
     uint64_t power_took_ms;       /* in all */
     unsigned rounds;
@@ -343,7 +344,8 @@ ask_others(struct inquiry *q)
     for (size_t i = 0; i < c->nhosts; i++)
         words[i] = (struct gone_word){.peer = &c->hosts[i],
                                       .proxy_after_s = after_s,
-                                      .alive = q->alive[i]};
+                                      .alive = q->alive[i],
+                                      .was_pending = q->pending[i]};
     for (size_t i = 0; i < n; i++) {
         struct gone_word *w = &words[proxies[i].host - c->hosts];
 
@@ -364,6 +366,8 @@ ask_others(struct inquiry *q)
         text_need(NULL);
     ctl_blocked_lift(c, lines);
     for (size_t i = 0; i < c->nhosts; i++) {
+        if (words[i].proxy)
+            q->pending[i] = gone_has_pending(&q->gone, &words[i]);
         gone_answer_destroy(answers[i]);
         json_decref(proxies[i].answer);
     }

@@ -423,6 +423,7 @@ gone_target_of(const struct gone *g, const struct gone_word *words, size_t host,
         return true;
     }
     t->cause = cause_of_silence(w);
+    t->pending = w->was_pending;
     t->sole = all_others_answer(g, words, l, w->peer);
     for (size_t i = 0; !g->any && !gone_is(g, w->peer) && i < g->nhosts; i++)
         t->carries_for += config_lun_has(l, g->hosts[i]);

@@ -36,6 +36,7 @@ struct gone_word {
     bool off;             /* so it was since the beginning, and kept nothing */
     double off_s;         /* since the first report of that */
     bool alive;           /* said to be off, and was heard */
+    bool was_pending;     /* gone_has_pending, by its last earlier answer */
     bool unreachable;     /* ctl_unreachable.h */
     bool timed_out;       /* its proxy, at every address */
     bool port_closed;     /* the host is up, but no proxy listens */

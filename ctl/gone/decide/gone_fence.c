@@ -169,7 +169,7 @@ evidence_about(const struct gone_view *v, size_t fencer, size_t target)
         return GONE_NOTHING;
     if (v->quiesce_s > 0 && t->off_s >= v->quiesce_s)
         return GONE_QUIESCED;
-    if (is_only_silent(t) && t->sole && !t->blocks &&
+    if (is_only_silent(t) && t->sole && !t->blocks && !t->pending &&
         (f.alive_s <= v->after_s ||
          (f.heard_s <= v->after_s && !rule_kept(RULE_LIFE))) &&
         !fence_is(answer_of(v, fencer), GONE_FENCE_RUNNING))
@@ -220,6 +220,9 @@ is_early(const struct gone_view *v, const struct gone_target *t,
 {
     if (t->cause == GONE_OFF || t->off)
         return false;
+    /* A plugin that runs would send that write again after a fence. */
+    if (t->pending && f->heard_s < v->quiet_s)
+        return true;
     /* The proxy of a host that is heard may only be busy. */
     if (t->cause == GONE_SILENT && f->heard_s <= v->after_s &&
         t->seen_s < 2 * GONE_PATIENCE_S)

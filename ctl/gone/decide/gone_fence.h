@@ -9,6 +9,7 @@
  *     suggests an unfinished abort.  That is a fence too, which only reads the keys.
  *   - An earlier fence has ended all writes in question, and it has taken none since.
  *   - It holds only its own writes, and its heartbeats prove that it has not died.
+ *     That does not end a write which it has reported as older than the question.
  *   - On NVMe, it was reported as powered off longer ago than the quiesce time.
  *
  * Without evidence a start waits.  Timers decide only when to fence.
@@ -64,6 +65,7 @@ struct gone_target {
     bool carrier; /* it sends no more of them, but the array may hold one */
     bool off;     /* by --off-if */
     bool sole;    /* every other member answers */
+    bool pending; /* gone_has_pending, by its last answer */
     /* The command names so many members and not this one, so only what it carries
      * for those matters.  0: its own writes matter too. */
     size_t carries_for;

@@ -57,6 +57,8 @@ check "or for one whose lost path still has its key" \
 check "without a reservation, a host that is off is fenced once, and then blocks no start" \
     holds '!stale && !refused && fences == 1 && start < 4.5' "${site[@]}" reserve=manual \
     story='cut:3+30 death:3@0.5+30 start-vm:1@18'
+check "also if the array has lost its key" \
+    holds '!stale && !refused' "${site[@]}" reserve=manual story='cut:3+30 death:3@0.5+30 forget@0.6'
 check "but a silent one is waited for" \
     holds '!stale && start > 10 && fences == 0' "${site[@]}" reserve=manual story='cut:3+18 vanish:3@0.5+20'
 check "a dead host whose key an NVMe target has lost is waited for" \
@@ -105,6 +107,10 @@ check "or its plugin has crashed" \
     holds '!stale' "${site[@]}" story='hang:1+6 kill-plugin:1@0.3+3 kill-vm:1@0.4'
 check "or a peer has it" \
     holds '!stale' "${site[@]}" story='redirect:1+12 hang:2@2+4 kill-vm:1@2.3'
+for transport in scsi nvme; do
+    check "$transport: or its host dies after heartbeats have shown it alive" \
+        holds '!stale' "${site[@]}" transport=$transport story='hang:1+12 hang:2,3+4 kill-vm:1@0.2 vanish:1@3+20'
+done
 check "a plugin that has stopped in order blocks no start" \
     holds 'start < 0.5' "${site[@]}" seeds=4 story='stop-plugin:1+10 start-vm:2@5'
 check "busy hosts delay a start by little more than their slowest write" \

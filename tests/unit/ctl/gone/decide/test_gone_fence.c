@@ -402,6 +402,19 @@ test_clean_stop_on_nvme_covers_no_later_key(void **state)
 }
 
 static void
+test_host_with_a_pending_write_is_fenced_only_when_no_longer_heard(void **state)
+{
+    (void)state;
+    v.targets[0].pending = true;
+    knows(1, "alive_s", json_real(2));
+    knows(1, "heard_s", json_real(1));
+    v.targets[0].seen_s = 100;
+    assert_step(GONE_WATCH);
+    knows(1, "heard_s", json_real(v.quiet_s));
+    assert_step(GONE_ORDER);
+}
+
+static void
 test_refusal_delays_no_host_that_proves_its_life(void **state)
 {
     (void)state;
@@ -493,10 +506,8 @@ static void
 test_completed_abort_of_the_key_spares_a_carrier(void **state)
 {
     (void)state;
-    v.targets[0] = (struct gone_target){.cause = GONE_STUCK,
-                                        .carrier = true,
-                                        .seen_s = 3,
-                                        .epoch = 7};
+    v.targets[0] = (struct gone_target){
+        .cause = GONE_STUCK, .carrier = true, .seen_s = 3, .epoch = 7};
     knows(1, "aborted", json_integer(6));
     assert_step(GONE_ORDER);
     knows(1, "aborted", json_integer(7));
@@ -532,6 +543,7 @@ main(void)
         T(test_quiesce_time_counts_from_the_report_that_a_host_is_off),
         T(test_key_that_nvme_has_lost_is_no_fence),
         T(test_clean_stop_on_nvme_covers_no_later_key),
+        T(test_host_with_a_pending_write_is_fenced_only_when_no_longer_heard),
         T(test_refusal_delays_no_host_that_proves_its_life),
         T(test_without_a_reservation_only_hosts_that_are_off_are_aborted),
         T(test_lun_that_is_never_reserved_waits_for_no_fence),
