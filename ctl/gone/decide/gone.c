@@ -157,13 +157,30 @@ not_clear(enum advice advice, const char *fmt, ...)
     return f;
 }
 
-/* after_s: the answer was made at least this long after the beginning. */
+/* A host can die after the question, while a killed VM's write is waited for.  It can
+ * then no longer report that write, but a peer may still have it. */
 static bool
-is_departed(const struct gone *g, const struct gone_session *session,
-            double after_s)
+may_have_died_since(const struct gone_word *client, const char *lun,
+                    const struct gone_session *session)
 {
+    const struct gone_share *own = gone_answer_share(client->proxy, lun);
+
+    if (!client->proxy)
+        return client->was_pending;
+    return own && own->carriers && session->silent_s > own->booted_s;
+}
+
+static bool
+is_departed(const struct gone *g, const struct gone_word *words,
+            const struct gone_word *w, const char *lun,
+            const struct gone_session *session)
+{
+    const struct config_host *client = config_host(g->config, session->host);
+
     if (g->any && rule_kept(RULE_DEPARTED))
-        return session->silent_s > after_s;
+        return session->silent_s > w->proxy_after_s ||
+               (client && may_have_died_since(&words[client - g->config->hosts],
+                                              lun, session));
     for (size_t i = 0; i < g->nhosts; i++)
         if (strcmp(session->host, g->hosts[i]->name) == 0)
             return true;
@@ -171,8 +188,8 @@ is_departed(const struct gone *g, const struct gone_session *session,
 }
 
 static struct finding
-judge_sessions(const struct gone *g, const struct gone_share *share,
-               double after_s)
+judge_sessions(const struct gone *g, const struct gone_word *words,
+               const struct gone_word *w, const struct gone_share *share)
 {
     const char *host = NULL;
     double connections = 0, writes = 0;
@@ -183,7 +200,7 @@ judge_sessions(const struct gone *g, const struct gone_share *share,
     for (size_t i = 0; i < share->nsessions; i++) {
         const struct gone_session *s = &share->sessions[i];
 
-        if (!is_departed(g, s, after_s))
+        if (!is_departed(g, words, w, share->lun, s))
             continue;
         host = s->host;
         connections += s->connections;
@@ -198,7 +215,7 @@ judge_sessions(const struct gone *g, const struct gone_share *share,
                   "a session of %s is open (%.0f connections, %.0f "
                   "writes in flight)",
                   host, connections, writes);
-    f.stale = g->any && after_s < 2 * EXPORT_KEEPALIVE_S;
+    f.stale = g->any && w->proxy_after_s < 2 * EXPORT_KEEPALIVE_S;
     return f;
 }
 
@@ -217,8 +234,8 @@ is_overdue(const struct gone_share *share)
 }
 
 static struct finding
-judge_share(const struct gone *g, const struct gone_share *share,
-            double after_s)
+judge_share(const struct gone *g, const struct gone_word *words,
+            const struct gone_word *w, const struct gone_share *share)
 {
     struct finding f;
 
@@ -229,7 +246,7 @@ judge_share(const struct gone *g, const struct gone_share *share,
     if (share->settled && !share->opened)
         return not_clear(WAIT_OR_OFF,
                          "its proxy does not report its abandoned writes");
-    f = judge_sessions(g, share, after_s);
+    f = judge_sessions(g, words, w, share);
     if (!f.clear || is_overdue(share))
         return f;
     if (share->unfenced && is_unused(share))
@@ -257,16 +274,15 @@ judge_share(const struct gone *g, const struct gone_share *share,
 /* What detour-health relays only explains the wait.  It may be old, and the
  * choice of hosts to fence rests on the proxies' own answers. */
 static struct finding
-explain_silence(const struct gone *g, const struct gone_word *w,
-                const char *lun)
+explain_silence(const struct gone *g, const struct gone_word *words,
+                const struct gone_word *w, const char *lun)
 {
     const char *error = w->proxy_error ? w->proxy_error : "not asked";
     struct finding relayed;
 
     if (!w->relayed)
         return not_clear(START_OR_OFF, "its proxy does not answer: %s", error);
-    relayed =
-        judge_share(g, gone_answer_share(w->relayed, lun), w->proxy_after_s);
+    relayed = judge_share(g, words, w, gone_answer_share(w->relayed, lun));
     if (relayed.clear)
         return not_clear(CHECK_CONNECTION,
                          "its proxy runs, but does not answer: %s", error);
@@ -277,19 +293,21 @@ explain_silence(const struct gone *g, const struct gone_word *w,
 }
 
 static struct finding
-judge_word(const struct gone *g, const struct gone_word *w, const char *lun)
+judge_word(const struct gone *g, const struct gone_word *words,
+           const struct gone_word *w, const char *lun)
 {
     if (w->off)
         return (struct finding){.clear = true, .off = true};
     if (!w->proxy)
-        return explain_silence(g, w, lun);
-    return judge_share(g, gone_answer_share(w->proxy, lun), w->proxy_after_s);
+        return explain_silence(g, words, w, lun);
+    return judge_share(g, words, w, gone_answer_share(w->proxy, lun));
 }
 
 /* While no other member is unreachable, only known writes delay a VM.  A host
  * that has booted without paths, or lacks the LUN so far, must not. */
 static struct finding
-judge_known(const struct gone *g, const struct gone_word *w, const char *lun)
+judge_known(const struct gone *g, const struct gone_word *words,
+            const struct gone_word *w, const char *lun)
 {
     const struct gone_share *share = gone_answer_share(w->proxy, lun);
 
@@ -297,8 +315,8 @@ judge_known(const struct gone *g, const struct gone_word *w, const char *lun)
         return (struct finding){.clear = true};
     if (*share->defect ||
         ((share->inherited || share->unfenced) && rule_kept(RULE_DEPARTED)))
-        return judge_share(g, share, w->proxy_after_s);
-    return judge_sessions(g, share, w->proxy_after_s);
+        return judge_share(g, words, w, share);
+    return judge_sessions(g, words, w, share);
 }
 
 /* ---- hosts that have died and booted ------------------------------------- */
@@ -489,8 +507,8 @@ gone_lines(const struct gone *g, const struct gone_word *words)
                 !may_have_old_keys(gone_answer_share(w->proxy, l->name)))
                 continue;
             f = silent_carrier || concerns_but(g, l, peer)
-                    ? judge_word(g, w, l->name)
-                    : judge_known(g, w, l->name);
+                    ? judge_word(g, words, w, l->name)
+                    : judge_known(g, words, w, l->name);
             /* With --any, no host can be added to the command. */
             if (g->any && (f.advice == WAIT_OR_OFF || f.advice == START_OR_OFF))
                 f.advice = RESTORE_OR_FORCE;

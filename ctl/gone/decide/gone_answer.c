@@ -109,6 +109,7 @@ read_carried(struct reader *r, const json_t *o, struct gone_share *s)
     if (carriers) {
         s->carriers = json_object_get(carriers, "unfenced");
         require(r, json_is_object(s->carriers), "carriers");
+        s->booted_s = read_number(r, carriers, "age_s");
     }
 }
 

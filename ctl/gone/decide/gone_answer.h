@@ -39,6 +39,7 @@ struct gone_share {
     double doubt_epoch, doubt_age_s;
     /* Peers that carried its host's writes before a boot: gone_share_carrier. */
     const json_t *carriers;
+    double booted_s; /* with carriers: since its proxy began after that boot */
     double quiesce_s; /* NVMe: a lost host's writes end by then; or 0 */
     /* The oldest write of its own host's VMs that has not ended; 0: none. */
     double pending_s;

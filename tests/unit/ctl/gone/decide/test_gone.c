@@ -171,6 +171,43 @@ test_gone_any_waits_unless_the_client_was_heard_since(void **state)
     }
 }
 
+#define BOOTED(age)                                                            \
+    SAYS(SERVING ", 'carriers': {'unfenced': {'c': true}, 'age_s': " age "}")
+
+/* Is c clear, which has heard from a session of d since the question? */
+static bool
+carrier_is_clear(const char *of_d, bool was_pending)
+{
+    struct config on_b = config;
+    const struct gone g = {&on_b, all + 2, of_d ? 0 : 1, "vm1", true};
+    struct gone_answer *carrier =
+        answer_of(OF_D("'connections': 1, 'silent_s': 1"));
+    struct gone_answer *client = answer_of(of_d);
+    const struct gone_word words[] = {
+        {.peer = &hosts[2], .proxy = carrier, .proxy_after_s = AFTER_S},
+        {.peer = &hosts[3], .proxy = client, .was_pending = was_pending},
+    };
+
+    on_b.self = &hosts[1];
+    json_auto_t *lines = lines_of(&g, words, 2);
+
+    gone_answer_destroy(carrier);
+    gone_answer_destroy(client);
+    assert_true(field_is(json_array_get(lines, 1), "peer", "c"));
+    return field_true(json_array_get(lines, 1), "clear");
+}
+
+static void
+test_gone_any_waits_for_a_client_that_dies_after_the_question(void **state)
+{
+    (void)state;
+    assert_true(carrier_is_clear(nullptr, false));
+    assert_false(carrier_is_clear(nullptr, true));
+    assert_true(carrier_is_clear(SAYS(SERVING), true));
+    assert_false(carrier_is_clear(BOOTED("0.5"), false));
+    assert_true(carrier_is_clear(BOOTED("1.5"), false));
+}
+
 static void
 test_gone_any_ignores_a_host_that_booted_without_paths(void **state)
 {
@@ -771,6 +808,7 @@ main(void)
         T(test_gone_forced_line_is_no_evidence),
         T(test_gone_takes_a_list_of_luns),
         T(test_gone_any_waits_unless_the_client_was_heard_since),
+        T(test_gone_any_waits_for_a_client_that_dies_after_the_question),
         T(test_gone_any_ignores_a_host_that_booted_without_paths),
         T(test_gone_any_two_unreachable_hosts_are_not_clear),
         T(test_gone_lun_that_is_missing_at_the_peer),
