@@ -365,14 +365,15 @@ gone_fence_decide(const struct gone_view *v)
     struct gone_decision d = {.fencer = choose_fencer(v)};
     const struct gone_report *answer = answer_of(v, d.fencer);
     double fence_s = fence_age_s(last_fence(v));
-    bool pending = fence_is(answer, GONE_FENCE_RUNNING) ||
-                   fence_is(answer, GONE_FENCE_FAILED);
+    bool outlasts_return =
+        v->quiesce_s > 0 && (fence_is(answer, GONE_FENCE_RUNNING) ||
+                             fence_is(answer, GONE_FENCE_FAILED));
 
     d.unreserved = answer && answer->unreserved;
     if (v->incomplete && v->incomplete_s < GONE_ANSWERS_S &&
         v->after_s < fence_s && !v->returned) {
         d.step = GONE_WATCH;
-    } else if (v->ntargets == 0 || (v->returned && !pending)) {
+    } else if (v->ntargets == 0 || (v->returned && !outlasts_return)) {
         d.step = GONE_NOTHING;
     } else if (!v->returned &&
                (fence_s <= v->after_s || !rule_kept(RULE_GONE_FENCE))) {
