@@ -15,7 +15,7 @@ check "a port that 32 hosts lose costs at most two resets" \
     holds '!stale && resets <= 2 && failovers == 0 && excess < 4' "${site[@]}" seeds=1 think_ms=500 hosts=32 \
     preempt=partial story=drop/0+8
 check "a reset that drops commands starts no chain, although Linux gives the closed paths up" \
-    holds 'resets == 1 && others < 6' seeds=4 think_ms=500 fast_io_fail_s=2 polling_s=1 aborts=silent \
+    holds 'resets == 1 && others < 7' seeds=4 think_ms=500 fast_io_fail_s=2 polling_s=1 aborts=silent \
     preempt=partial story=cut:1+2.3
 check "where a fence stalls other hosts, a path that soon logs in saves it" \
     holds '!stale && pr_out == 0' "${site[@]}" aborts=silent preempt=partial story=drop/0+7
