@@ -188,8 +188,10 @@ call_of(const struct disk *to, enum disk_command command)
         .request = {HELPER_DISK, command, to->lun, to->dev, {0}},
         .fds = {to->lun_fd},
         .nfds = to->lun_fd >= 0};
+    bool needs_locks =
+        command >= DISK_FIRST_FENCING || command == DISK_FAIL_PATH;
 
-    if (command >= DISK_FIRST_FENCING && rule_kept(RULE_HELPER))
+    if (needs_locks && rule_kept(RULE_HELPER))
         for (size_t i = 0; i < to->nlocks; i++)
             c.fds[c.nfds++] = to->locks[i];
     return c;

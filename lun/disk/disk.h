@@ -85,8 +85,8 @@ int disk_open(struct disk *to, const char *name, int mode);
 void disk_close(const struct disk *to);
 #define SCOPED_DISK __attribute__((cleanup(disk_close))) struct disk
 
-/* disk_hold - the flock of fd must outlast each fencing command, even if this
- * process is killed.  A negative fd is ignored. */
+/* disk_hold - the locks of fd must outlast each fencing command and DISK_FAIL_PATH,
+ * even if this process is killed.  A negative fd is ignored. */
 void disk_hold(struct disk *to, int fd);
 
 /* disk_command - run a command with up to two arguments.

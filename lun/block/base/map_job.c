@@ -11,9 +11,8 @@ work(void *arg)
 {
     struct map_job *j = arg;
 
-    return j->command == DISK_READ_MAP
-               ? disk_query(&j->to, j->command, &j->map)
-               : disk_command(&j->to, j->command, j->path, 0);
+    return j->command == DISK_READ_MAP ? disk_query(&j->to, j->command, &j->map)
+                                       : disk_command(&j->to, j->command, 0, 0);
 }
 
 static void

@@ -14,7 +14,6 @@
 struct map_job {
     struct device *device; /* that to refers to, or NULL */
     struct disk to;
-    dev_t path;        /* for DISK_FAIL_PATH */
     struct dm_map map; /* from DISK_READ_MAP */
     enum disk_command command;
 };

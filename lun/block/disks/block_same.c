@@ -20,10 +20,11 @@
 #include "common/thread.h"
 #include "lun/block/base/map_job.h"
 #include "lun/block/disks/disks_impl.h"
+#include "lun/block/disks/fail_path.h"
 #include "lun/disk/identity.h"
 
 #define PATIENCE_MIN_MS 250
-#define RESUME_MS       1000 /* after a pause, for the commands that it has held */
+#define RESUME_MS 1000 /* after a pause, for the commands that it has held */
 
 /* ---- which disks ------------------------------------------------- */
 
@@ -345,16 +346,26 @@ describe_disk(struct block *b, struct doubt_disk *disk, struct map_job *last)
         }
 }
 
+static struct block_slaves
+list_substitutes(struct block *b, const struct doubt_view *view)
+{
+    struct block_slaves list = {.n = 0};
+
+    SCOPED_LOCK(&b->lock);
+    for (size_t i = 0; i < view->n; i++)
+        if (doubt_is_substitute(&b->disks->doubts, &view->disks[i]))
+            strcpy(list.names[list.n++], view->disks[i].name);
+    return list;
+}
+
 /* multipathd reinstates the path when its own test passes. */
 static void
-handle_silence(struct block *b, struct doubt_disk *disk)
+handle_silence(struct block *b, const struct doubt_view *view,
+               const struct doubt_disk *disk)
 {
-    struct map_job j = {.device = b->device,
-                        .to = disk_at(b->device, disk->map),
-                        .path = disk->dev};
-    bool failed =
-        disk->fail && map_job_run(b->identity_jobs, &j, DISK_FAIL_PATH,
-                                  MAP_JOB_PATIENT_MS) == 0;
+    struct block_slaves substitutes = list_substitutes(b, view);
+    bool failed = disk->fail &&
+                  block_fail_path(b, b->device, disk->name, &substitutes) == 0;
     struct doubt *d;
 
     SCOPED_LOCK(&b->lock);
@@ -435,7 +446,7 @@ block_same_tend(struct block *b)
         send_questions(b);
     for (size_t i = 0; i < view.n; i++)
         if (view.disks[i].overdue)
-            handle_silence(b, &view.disks[i]);
+            handle_silence(b, &view, &view.disks[i]);
 }
 
 int

@@ -2,6 +2,7 @@
 /* Creates and frees the state of this directory. */
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "lun/block/disks/disks_impl.h"
 
@@ -12,8 +13,10 @@ block_disks_init(struct block *b, const struct lun_options *opt)
     if (!b->disks)
         return -ENOMEM;
     b->disks->pauses = pause_open(opt->rundir);
+    b->disks->rundir = opt->rundir ? strdup(opt->rundir) : nullptr;
     b->disks->read_jobs = job_group_create(1);
-    if (!b->disks->read_jobs || block_cache_init(b) < 0)
+    if ((opt->rundir && !b->disks->rundir) || !b->disks->read_jobs ||
+        block_cache_init(b) < 0)
         return -ENOMEM;
     return block_same_init(b, opt->probe_timeout_ms);
 }
@@ -28,5 +31,6 @@ block_disks_fini(struct block *b)
     path_reads_fini(b);
     job_group_destroy(b->disks->read_jobs);
     hostlock_close(&b->disks->pauses);
+    free(b->disks->rundir);
     free(b->disks);
 }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The disks below a device: which exist, which work, and whether they still lead
  * to the same LUN.  doubt.h has the pure decisions about the last question.
- * pause.h announces when this host stops one of them itself.
+ * pause.h announces when this host stops one of them itself.  fail_path.h takes
+ * one out of use.
  *
  * threads: any, unless stated.  Each command to a disk has a thread of its own.
  */

@@ -13,6 +13,7 @@ struct block_disks {
     struct block_answers *answers;
     struct job_group *read_jobs;
     struct hostlock pauses; /* pause_open */
+    char *rundir;           /* nullptr: there is none */
 
     struct block_cache cache;
 

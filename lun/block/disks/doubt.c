@@ -108,6 +108,12 @@ doubt_answered(struct doubts *all, uint64_t question, enum doubt_answer answer,
     }
 }
 
+bool
+doubt_is_substitute(struct doubts *all, const struct doubt_disk *disk)
+{
+    return disk->used && !disk->standby && !doubt_find(all, disk->name);
+}
+
 static bool
 is_replaceable(struct doubts *all, const struct doubt_view *view,
                const struct doubt_disk *disk)
@@ -115,8 +121,7 @@ is_replaceable(struct doubts *all, const struct doubt_view *view,
     for (size_t i = 0; disk->map && i < view->n; i++) {
         const struct doubt_disk *by = &view->disks[i];
 
-        if (by->map == disk->map && by->used && !by->standby &&
-            !doubt_find(all, by->name))
+        if (by->map == disk->map && doubt_is_substitute(all, by))
             return true;
     }
     return false;

@@ -110,6 +110,9 @@ void doubt_answered(struct doubts *all, uint64_t question,
 /* doubt_step - apply the table above, and mark the disks to fail in view. */
 void doubt_step(struct doubts *all, struct doubt_view *view, uint64_t now_ms);
 
+/* doubt_is_substitute - can this disk carry the I/O of a silent one in its map? */
+bool doubt_is_substitute(struct doubts *all, const struct doubt_disk *disk);
+
 /* doubt_holds_io - must I/O wait? */
 bool doubt_holds_io(const struct doubts *all);
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* A real helper and its client, as two processes beside the test.  A file stands
  * for the map dm-3 and its path sdb; sdc belongs to another LUN. */
+#include <linux/dm-ioctl.h>
 #include <linux/fs.h>
 #include <linux/pr.h>
 #include <scsi/sg.h>
@@ -26,10 +27,11 @@
 #define EXPECT(condition) expect(condition, #condition)
 
 static struct {
-    atomic_int helper;   /* the PID that sent the last REGISTER */
-    atomic_bool hanging; /* a REGISTER is in the kernel */
+    atomic_int helper;   /* the PID that sent the last REGISTER, or hangs */
+    atomic_bool hanging; /* a command is in the kernel */
     atomic_bool deferred_error;
-} * kernel;
+    atomic_bool messages_hang; /* those for device mapper */
+} *kernel;
 
 static struct config *config;
 static ino_t lun_inode;
@@ -83,6 +85,11 @@ __wrap_ioctl(int fd, unsigned long request, void *arg)
         *(int *)arg = 512;
     if (request == SG_IO && atomic_exchange(&kernel->deferred_error, false))
         report_deferred_error(arg);
+    if (request == DM_TARGET_MSG && kernel->messages_hang) {
+        kernel->helper = getpid();
+        kernel->hanging = true;
+        pause();
+    }
     if (request != IOC_PR_REGISTER)
         return 0;
     kernel->helper = getpid();
@@ -304,6 +311,18 @@ hang(struct disk path)
     pause();
 }
 
+static void
+hang_in_fail_path(struct disk map)
+{
+    int lock = open(fixture_path("lock"), O_RDWR);
+
+    EXPECT(flock(lock, LOCK_EX) == 0);
+    map.dev = MAP;
+    disk_hold(&map, lock);
+    disk_command(&map, DISK_FAIL_PATH, PATH, 0);
+    pause();
+}
+
 static void *
 hang_in_thread(void *path)
 {
@@ -337,12 +356,10 @@ lock_is_free(void)
 }
 
 static void
-test_a_killed_clients_lock_lasts_until_its_helper_has_exited(void **state)
+assert_lock_outlasts(pid_t client)
 {
-    pid_t client = start_client(hang);
     bool was_free;
 
-    (void)state;
     eventually(kernel->hanging);
     kill(kernel->helper, SIGSTOP);
     kill(client, SIGKILL);
@@ -351,6 +368,21 @@ test_a_killed_clients_lock_lasts_until_its_helper_has_exited(void **state)
     kill(kernel->helper, SIGCONT);
     assert_false(was_free);
     eventually(lock_is_free());
+}
+
+static void
+test_a_killed_clients_lock_lasts_until_its_helper_has_exited(void **state)
+{
+    (void)state;
+    assert_lock_outlasts(start_client(hang));
+}
+
+static void
+test_a_killed_clients_lock_lasts_while_a_path_is_being_failed(void **state)
+{
+    (void)state;
+    kernel->messages_hang = true;
+    assert_lock_outlasts(start_client(hang_in_fail_path));
 }
 
 static void
@@ -378,6 +410,7 @@ main(void)
         TEST(test_multipathds_reply_reaches_the_client),
         TEST(test_a_hung_command_or_sigterm_does_not_stop_the_helper),
         TEST(test_a_killed_clients_lock_lasts_until_its_helper_has_exited),
+        TEST(test_a_killed_clients_lock_lasts_while_a_path_is_being_failed),
         TEST(test_the_client_exits_when_its_helper_is_killed),
     };
 

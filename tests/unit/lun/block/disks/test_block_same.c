@@ -9,7 +9,9 @@
 #include <stdatomic.h>
 #include <sys/sysmacros.h>
 
+#include "common/thread.h"
 #include "lun/block/disks/disks.h"
+#include "lun/block/disks/fail_path.h"
 #include "lun/disk/device.h"
 #include "lun/block/base/map_job.h"
 #include "lun/disk/dm.h"
@@ -32,6 +34,7 @@ static atomic_bool failed[2];              /* in the map */
 static atomic_bool hangs[2];               /* its answer is delayed */
 static atomic_uint map_ms;                 /* that a reading of the map takes */
 static atomic_uint slow_begun, slow_ended; /* such readings */
+static atomic_bool freeze_next, frozen;    /* a command that fails a path */
 
 int __wrap_dm_read(dev_t dev, struct dm_map *m);
 int __wrap_dm_fail_path(dev_t dev, dev_t path);
@@ -56,6 +59,9 @@ __wrap_dm_fail_path(dev_t dev, dev_t path)
 {
     if (dev != makedev(253, 3))
         return -ENXIO;
+    if (atomic_exchange(&freeze_next, false))
+        for (frozen = true; frozen;)
+            usleep(1000);
     failed[path == makedev(8, 32)] = true;
     return 0;
 }
@@ -219,7 +225,7 @@ setup(void **state)
 static int
 teardown(void **state)
 {
-    hangs[0] = hangs[1] = false;
+    hangs[0] = hangs[1] = frozen = false;
     close_lun();
     return fixture_teardown(state);
 }
@@ -240,6 +246,49 @@ content(void)
     got = (int)read(fd, &c, 1);
     close(fd);
     return got == 1 ? c : -1;
+}
+
+static void
+assert_answer_of_sdb_releases_write(void)
+{
+    struct lun_io *done;
+
+    hangs[0] = false;
+    assert_int_equal(lun_reap(q, &done, 1, soon()), 1);
+    assert_int_equal(done->error, 0);
+    assert_false(failed[0]);
+    lun_io_put(done);
+}
+
+/* As another process does, for which both disks have confirmed or are good. */
+static int
+fail_as_rival(const char *disk)
+{
+    const struct block_slaves both = {.n = 2, .names = {"sdb", "sdc"}};
+    struct device *d = block_device(l->b);
+    int err = block_fail_path(l->b, d, disk, &both);
+
+    device_put(d);
+    return err;
+}
+
+static void *
+run_rival(void *disk)
+{
+    fail_as_rival(disk);
+    return nullptr;
+}
+
+/* The rival has read the table, and stops before its command takes effect. */
+static pthread_t
+freeze_rival(const char *disk)
+{
+    pthread_t rival;
+
+    freeze_next = true;
+    assert_int_equal(thread_start(&rival, run_rival, (void *)disk), 0);
+    eventually(frozen);
+    return rival;
 }
 
 /* ---- tests ------------------------------------------------------- */
@@ -427,6 +476,51 @@ test_silent_disk_is_failed_each_time_it_is_reinstated(void **state)
 }
 
 static void
+test_silent_disk_stays_while_a_rival_fails_the_other(void **state)
+{
+    struct lun_io *io = request(q, LUN_WRITE, 0, 4096, 'x'), *done;
+    pthread_t rival = freeze_rival("sdc");
+
+    (void)state;
+    hangs[0] = true;
+    tell(UEVENT_VOLUME, "3:0:0:1", "");
+    eventually(asked(0) > 0);
+    lun_submit(q, io);
+    pthread_join(rival, nullptr); /* it has left its job behind */
+    assert_int_equal(lun_reap(q, &done, 1, clock_ms() + 300), 0);
+    frozen = false;
+    eventually(failed[1]);
+    assert_answer_of_sdb_releases_write();
+}
+
+static void
+test_frozen_rival_for_the_same_disk_delays_no_write(void **state)
+{
+    pthread_t rival = freeze_rival("sdb");
+
+    (void)state;
+    hangs[0] = true;
+    tell(UEVENT_VOLUME, "3:0:0:1", "");
+    eventually(asked(0) > 0);
+    assert_int_equal(write_block(), 0);
+    assert_true(failed[0]);
+    frozen = false;
+    pthread_join(rival, nullptr);
+}
+
+static void
+test_substitute_counts_only_while_it_is_active(void **state)
+{
+    (void)state;
+    assert_int_equal(fail_as_rival("sdc"), 0);
+    assert_int_equal(fail_as_rival("sdb"), -EBUSY);
+    assert_false(failed[0]);
+    failed[1] = false;
+    assert_int_equal(fail_as_rival("sdb"), 0);
+    assert_true(failed[0]);
+}
+
+static void
 test_silent_disk_gets_no_reservation_commands(void **state)
 {
     struct device *d = block_device(l->b);
@@ -455,11 +549,7 @@ test_late_answer_counts_and_a_standby_path_is_no_substitute(void **state)
     set_id(0, NULL); /* a second question would get no answer */
     lun_submit(q, io);
     assert_int_equal(lun_reap(q, &done, 1, clock_ms() + 1500), 0);
-    hangs[0] = false;
-    assert_int_equal(lun_reap(q, &done, 1, soon()), 1);
-    assert_int_equal(done->error, 0);
-    assert_false(failed[0]);
-    lun_io_put(done);
+    assert_answer_of_sdb_releases_write();
 }
 
 static void
@@ -518,6 +608,9 @@ main(void)
         TEST(test_slow_reading_of_the_map_still_counts),
         TEST(test_confirmed_disk_does_not_wait_for_the_map),
         TEST(test_silent_disk_is_failed_each_time_it_is_reinstated),
+        TEST(test_silent_disk_stays_while_a_rival_fails_the_other),
+        TEST(test_frozen_rival_for_the_same_disk_delays_no_write),
+        TEST(test_substitute_counts_only_while_it_is_active),
         TEST(test_silent_disk_gets_no_reservation_commands),
         TEST(test_late_answer_counts_and_a_standby_path_is_no_substitute),
         TEST(test_remap_before_the_start_is_noticed),
