@@ -121,6 +121,9 @@ advice_of(const struct task *task, const struct gone_target *t)
     case GONE_FAILED:
         return text_format("remove that cause; " OR_FORCE);
     default:
+        if (t->pending)
+            return text_format("its last answer showed a stalled write: "
+                               "restore its proxy, unless that host is off");
         return text_format("wait until it is fenced");
     }
 }

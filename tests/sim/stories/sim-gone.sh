@@ -55,10 +55,11 @@ check "or for one whose lost path still has its key" \
     holds 'start < 0.6 && !fences' "${site[@]}" "${HASTY[@]}" \
     story='stop-plugin:3+40 unplug:3/0@1+40 shutdown:3@10+30 start-vm:1@27'
 check "without a reservation, a host that is off is fenced once, and then blocks no start" \
-    holds '!stale && !refused && fences == 1 && start < 4.5' "${site[@]}" reserve=manual \
-    story='cut:3+30 death:3@0.5+30 start-vm:1@18'
+    holds '!stale && !refused && fences == 1 && resets == 1 && start < 4.5' "${site[@]}" reserve=manual \
+    story='cut:3+30 death:3@0.5+30 start-vm:1@12 start-vm:2@18'
 check "also if the array has lost its key" \
-    holds '!stale && !refused' "${site[@]}" reserve=manual story='cut:3+30 death:3@0.5+30 forget@0.6'
+    holds '!stale && !refused && resets == 1' "${site[@]}" reserve=manual \
+    story='cut:3+30 death:3@0.5+30 forget@0.6 start-vm:1@12 start-vm:2@18'
 check "but a silent one is waited for" \
     holds '!stale && start > 10 && fences == 0' "${site[@]}" reserve=manual story='cut:3+18 vanish:3@0.5+20'
 check "a dead host whose key an NVMe target has lost is waited for" \
