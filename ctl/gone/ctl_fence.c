@@ -216,16 +216,21 @@ add_targets(struct round *r, bool off)
     }
 }
 
-static bool
-aborts_are_cheap(const struct round *r, const struct config_lun *l)
+/* As this host's proxy knows it. */
+static void
+describe_array(const struct round *r, struct task *task)
 {
     const struct config *c = r->g->config;
     const struct gone_share *own =
-        gone_answer_share(r->words[c->self - c->hosts].proxy, l->name);
+        gone_answer_share(r->words[c->self - c->hosts].proxy, task->lun->name);
 
+    if (!own)
+        return;
+    task->view.scsi =
+        own->array.vendor[0] && strcmp(own->array.vendor, "NVMe") != 0;
     /* Over iscsi://, each fence ends with a LUN RESET. */
-    return own && config_lun_is_kernel(l) &&
-           quirk_cheap_abort(&own->array, own->id, c->statedir);
+    task->view.cheap = config_lun_is_kernel(task->lun) &&
+                       quirk_cheap_abort(&own->array, own->id, c->statedir);
 }
 
 /* Hosts can have different timeouts, so the longest counts. */
@@ -268,7 +273,7 @@ add_task(struct round *r, const struct config_lun *l)
     }
     if (task->view.ntargets == 0)
         return;
-    task->view.cheap = aborts_are_cheap(r, l);
+    describe_array(r, task);
     if (l->reserve != CONFIG_RESERVE_NEVER)
         task->view.quiesce_s = quiesce_s(r, l);
     r->n++;

@@ -366,8 +366,8 @@ gone_fence_decide(const struct gone_view *v)
     const struct gone_report *answer = answer_of(v, d.fencer);
     double fence_s = fence_age_s(last_fence(v));
     bool outlasts_return =
-        v->quiesce_s > 0 && (fence_is(answer, GONE_FENCE_RUNNING) ||
-                             fence_is(answer, GONE_FENCE_FAILED));
+        !v->scsi && (fence_is(answer, GONE_FENCE_RUNNING) ||
+                     fence_is(answer, GONE_FENCE_FAILED));
 
     d.unreserved = answer && answer->unreserved;
     if (v->incomplete && v->incomplete_s < GONE_ANSWERS_S &&

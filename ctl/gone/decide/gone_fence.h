@@ -90,6 +90,7 @@ struct gone_view {
     bool alone;       /* no other host answers */
     bool returned;    /* all targets answer again: no new fence is wanted */
     bool cheap;       /* quirk_cheap_abort */
+    bool scsi;        /* this host's proxy knows that the LUN is not NVMe */
     /* A proxy that answered a moment ago has not now.  It may be the fencer, or
      * the only one that hears a target or knows of a fence. */
     bool incomplete;

@@ -277,14 +277,14 @@ test_second_asker_waits_for_the_running_fence(void **state)
 }
 
 static void
-test_fence_of_a_host_that_is_back_is_waited_for_only_on_nvme(void **state)
+test_fence_of_a_host_that_is_back_is_waited_for_except_on_scsi(void **state)
 {
     (void)state;
     v.returned = true;
     fence(0, "running", 10);
-    assert_step(GONE_NOTHING);
-    v.quiesce_s = 25;
     assert_step(GONE_RUNNING);
+    v.scsi = true;
+    assert_step(GONE_NOTHING);
 }
 
 static void
@@ -546,7 +546,7 @@ main(void)
         T(test_stuck_peer_needs_a_fence_after_its_last_session),
         T(test_failure_stands_unless_the_fencer_has_lost_its_paths),
         T(test_second_asker_waits_for_the_running_fence),
-        T(test_fence_of_a_host_that_is_back_is_waited_for_only_on_nvme),
+        T(test_fence_of_a_host_that_is_back_is_waited_for_except_on_scsi),
         T(test_fence_on_another_lun_does_not_count),
         T(test_heartbeats_without_proof_only_delay_the_fence),
         T(test_old_fence_covers_a_carrier_if_its_client_was_off),
