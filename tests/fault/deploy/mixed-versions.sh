@@ -49,21 +49,33 @@ gone_says() {
     ((rc == $2)) && grep -Eq -- "$3" <<<"$said"
 }
 
-# after_a_death NAME BUILD... - a's plugin dies while b carries its write.
+# b_is_clear BUILD
+b_is_clear() {
+    [[ $(BUILD=$1 ask_gone c a --wait 1s 2>&1) == *'peer b, lun disk: clear'* ]]
+}
+
+# after_a_death NAME CLIENT-BUILD PEER-BUILD - a's plugin dies while b carries its write.
 after_a_death() {
-    local build holds='peer b, lun disk: not clear: .*(session of a is open|writes of a)'
+    local build peer holds='peer b, lun disk: not clear: .*(session of a is open|writes of a)'
     { vm_open a && redirect a b; } || lab_failed "a is not redirected: $GHOST_WHY"
     hold_write last medium b max=1
     vm a write last 0 O
     check "$1: a's last write is held on b's path" caught last
     kill_plugin a
-    # The questions are short.  tgt answers only the last reset or abort that meets a held
-    # command (abort_cmd() in usr/target.c), and 0.6.0 waits for the others without end.
     for build in "${@:2}"; do
         check "$1: gone waits for it ($build)" gone_says "$build" 1 "$holds" a --wait 1s
         check "$1: so does --any ($build)" gone_says "$build" 1 "$holds" --any --wait 1s
     done
     release_all
+    for build in "${@:2}"; do
+        check "$1: b is clear when the write has ended ($build)" within 60000 b_is_clear "$build"
+    done
+    # Each question has asked for a fence of a.  tgt answers only the last reset or abort that
+    # meets a held command (abort_cmd() in usr/target.c), and 0.6.0 waits for the others without end.
+    for peer in b c; do
+        kill_proxy $peer
+        BUILD=$3 start_proxy $peer
+    done
     for build in "${@:2}"; do
         check "$1: then all is clear ($build)" \
             gone_says "$build" 0 '^all clear' a --strict --wait 60s
