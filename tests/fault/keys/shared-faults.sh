@@ -38,6 +38,7 @@ settle() {
 }
 
 failovers() { grep -H 'opening -> redirected' "$LAB_DIR"/log/plugin-* | sort; }
+foreign_fences() { array preempts | grep -E " de70.{3}00$(host_number "$1")" | grep -vc ":$1 "; }
 commands() { array log "$mark" | grep -Ec -- "$1"; }
 
 begin() {
@@ -107,7 +108,11 @@ cut_path san 1
 nap 15000
 heal_path san 1
 finish 0
-is "no reservation command" "$(commands ' 5f0')" 0
+# A host with a write on that path fences its own old key, and registers the path at its return.
+at_most "reservation commands" "$(commands ' 5f0')" $((5 * ${#LAB_HOSTS[@]})) commands
+for h in "${LAB_HOSTS[@]}"; do
+    is "nobody else has fenced $h" "$(foreign_fences "$h")" 0
+done
 waited $((control + 1000)) "${LAB_HOSTS[@]}"
 
 begin outage
