@@ -13,11 +13,15 @@ MACHINE_CACHE=$LAB_TOP/build/debian${MACHINE_SUITE:+-$MACHINE_SUITE}
 machine_packages() {
     local newer
     command -v dh >/dev/null || { echo "debhelper is not installed" && return 1; }
-    newer=$(cd "$LAB_TOP" && find Makefile NEWS.md README.md common ctl debian deploy \
-        device docs health lun plugin proxy \
-        -newer "$(echo "$BUILD"/deb/detour-tools_*)" 2>&1)
-    [[ ! $newer ]] || "$LAB_TOP/deploy/make-deb" "$BUILD" >&2 ||
-        { echo "make deb fails" && return 2; }
+    mkdir -p "$BUILD"
+    { # A second build would replace the packages under the first one's test.
+        flock 9
+        newer=$(cd "$LAB_TOP" && find Makefile NEWS.md README.md common ctl debian deploy \
+            device docs health lun plugin proxy \
+            -newer "$(echo "$BUILD"/deb/detour-tools_*)" 2>&1)
+        [[ ! $newer ]] || "$LAB_TOP/deploy/make-deb" "$BUILD" >&2 ||
+            { echo "make deb fails" && return 2; }
+    } 9>"$BUILD/machine-packages.lock"
 }
 
 # machine_packages_from_git DIR - make deb on the machines' bare Debian, in a clone of
