@@ -126,7 +126,9 @@ cluster_passes() {
 # inventory - from standard input.  A container has neither dm-multipath nor the
 # nbd driver, so LUNs are reached over iscsi:// and served on the socket.
 inventory() {
-    sed -E "s|^( *)device: /dev/mapper/vmstore|\1device: $(lun_device 1)\n\1block_device: false|" \
+    local keys
+    keys="\1block_device: false\n\1$(grep -o 'socket_group: [a-z-]*' "${PAGES[0]}")"
+    sed -E "s|^( *)device: /dev/mapper/vmstore|\1device: $(lun_device 1)\n$keys|" \
         >"$(root_of admin)/root/inventory.yml"
 }
 

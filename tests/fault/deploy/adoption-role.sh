@@ -54,6 +54,7 @@ sections() {
     machine "$1" detourctl config | sed -nE 's/^\[(host|lun) (.*)\]/\2/p' | xargs
 }
 sum() { cksum <"$(root_of "$1")/$2"; }
+granted_to() { machine "$1" systemctl show --value --property Group "detour-plugin@$2"; }
 plugin_pid() { field "plugin-$1-vm" .pid; }
 
 # disk_start HOST LUN - the vhost-user disk vm7.
@@ -134,7 +135,7 @@ disk=$(disk_pid)
 printf 'ACME\tArray\t1.0\tfit\t2026-12-30\n' >"$(root_of h1)/var/lib/detour/arrays"
 key=$(sum h1 etc/detour/key.pem) certificate=$(sum h1 etc/detour/cert.pem)
 pid=$(plugin_pid h1)
-describe "detour_state: present" "state: present"
+describe "detour_state: present" "state: present, socket_group: libvirt-qemu"
 mkdir "$(root_of h2)/var/lib/detour/arrays"
 check_fails "a run fails on h2 between detour.conf and the reload" 'fatal: .h2' \
     playbook -e detour_arrays_from=h1
@@ -146,6 +147,7 @@ check "and for h2, which the next run has reloaded" within 30000 peer_serves h2 
 is "only the LUN's hosts serve it" "$(for h in "${CLUSTER[@]}"; do
     machine "$h" systemctl is-active detour-plugin@second
 done | xargs)" "active active inactive"
+is "the inventory grants the sockets" "$(granted_to h1 vmstore) $(granted_to h1 second)" "libvirt-qemu libvirt-qemu"
 is "the plugin was not restarted" "$(plugin_pid h1)" "$pid"
 is "the vhost-user disk was reloaded" "$(disk_pid) $(disk_peers)" "$disk h2 h3"
 check "the certificate is new" test "$(sum h1 etc/detour/cert.pem)" != "$certificate"
@@ -163,6 +165,7 @@ machine h2 systemctl stop detour-vhost@vm7
 runs "both are removed"
 is "the vhost-user disk has forgotten h3" "$(disk_peers)" h2
 is "h1 knows neither" "$(sections h1)" "h1 h2 vmstore"
+is "a later LUN of that name inherits no grant" "$(granted_to h1 second)" ""
 is "nothing of detour is left on h3" "$(CLUSTER=(h3) && fingerprint | grep detour)" ""
 check "h3's certificate is revoked" machine h1 sh -c \
     'openssl crl -in /etc/detour/ca-crl.pem -noout -text | grep "Serial Number"'
@@ -178,7 +181,9 @@ check_fails "an upgrade stops at a vhost-user disk that would not reconnect" \
     'vm7 without a reconnect' playbook
 is "and has restarted no plugin" "$(plugin_pid h1) $(disk_pid)" "$pid $disk"
 disk_user ,reconnect=1
+sed -i /socket_group/d "$(root_of admin)/root/inventory.yml"
 runs "an upgrade" -e detour_libvirt_hook=false
+is "without socket_group, the socket is root's again" "$(stat -c %g "$LAB_RUN/h1/vmstore.fast")" 0
 check "h1 has the new packages" machine h1 sh -c 'dpkg-query --show detour-proxy | grep "+1$"'
 check "its plugin was restarted" test "$(plugin_pid h1)" != "$pid"
 check "so was its vhost-user disk" test "$(disk_pid)" != "$disk"

@@ -10,19 +10,9 @@
   changed_when: true
   when: detour_needs_reload | bool
 
-- name: Grant the sockets that VMs use
-  ansible.builtin.shell: |
-    set -e
-    file=/etc/systemd/system/detour-plugin@{{ item.name | quote }}.service.d/socket-group.conf
-    group={{ item.settings.socket_group | quote }}
-    getent group "$group" >/dev/null || { echo "socket_group: there is no group $group" >&2; exit 1; }
-    ! grep -qsxF "Group=$group" "$file" || exit 0
-    mkdir -p "${file%/*}"
-    printf '[Service]\nGroup=%s\n' "$group" | tee "$file"
-    systemctl daemon-reload
-  register: detour_granted
-  changed_when: detour_granted.stdout | length > 0
-  loop: "{{ detour_wanted | selectattr('settings.socket_group', 'defined') | list }}"
+- ansible.builtin.import_tasks: sockets.yml
+  vars:
+    detour_sockets: "{{ detour_wanted }}"
 
 - name: Start the services
   ansible.builtin.systemd:

@@ -81,6 +81,11 @@
     state: stopped
     enabled: false
 
+# Another LUN can get this name later.
+- ansible.builtin.import_tasks: sockets.yml
+  vars:
+    detour_sockets: [{name: "{{ detour_lun.name }}", settings: {}}]
+
 # The LUN may be retired in a later run, and another one can have its device's name by then.
 - name: Record the multipath device of {{ detour_lun.name }}
   ansible.builtin.shell: |

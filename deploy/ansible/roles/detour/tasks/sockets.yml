@@ -1,0 +1,24 @@
+# SPDX-License-Identifier: BSD-3-Clause
+# The sockets of the LUNs in detour_sockets get their socket_group, or lose the role's earlier grant.
+---
+- name: Grant the sockets that VMs use, and no others
+  ansible.builtin.shell: |
+    set -e
+    file=/etc/systemd/system/detour-plugin@{{ item.name | quote }}.service.d/socket-group.conf
+    group={{ item.settings.socket_group | default('') | quote }}
+    if [ "$group" ]; then
+        getent group "$group" >/dev/null || { echo "socket_group: there is no group $group" >&2; exit 1; }
+        ! grep -qsxF "Group=$group" "$file" || exit 0
+        mkdir -p "${file%/*}"
+        printf '[Service]\nGroup=%s\n' "$group" | tee "$file"
+    else
+        [ -e "$file" ] || exit 0
+        rm --verbose "$file"
+        rmdir --ignore-fail-on-non-empty "${file%/*}"
+    fi
+    systemctl daemon-reload
+  register: detour_granted
+  changed_when: detour_granted.stdout | length > 0
+  loop: "{{ detour_sockets }}"
+  loop_control:
+    label: "{{ item.name }}"
