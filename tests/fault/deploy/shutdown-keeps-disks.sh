@@ -132,9 +132,11 @@ power_off a
 is "the manager's write is on the array" "$(on_lun 10)" 3
 is "so is the mount's data" "$(debugfs -R 'cat /byte' "$LAB_DIR/lun1?offset=1048576" 2>/dev/null)" 3
 
+start_proxy b
 power_on a
 users_start 4
 server a "umount /mnt; touch /run/only-read"
+lab_kill proxy-b KILL
 black_hole a
 check "without a route or unwritten data, the shutdown ends" server_shutdown a 900
 check "and logs the loss" logged kernel-a 'the LUN is not responding'
