@@ -15,6 +15,7 @@
 . "$LAB_TOP/tests/lab/outside/debian.sh"
 LAB_HOSTS=(a b)
 BOOT=${BOOT:-400000} # ms: every instruction is translated
+MACHINE_LIMIT=$BOOT
 LIMIT=120000 # most of it the emulation's; systemd alone would wait for 3 minutes
 if [[ ! ${LAB_DIR-} ]]; then
     set_up debian_possible

@@ -97,6 +97,8 @@ debian_disks() {
     # The port's node appears before it can be opened.
     printf '[Service]\nExecStart=/lab/obey\nRestart=on-failure\nRestartSec=1\n' >"$units/lab.service"
     ln -s ../lab.service "$units/multi-user.target.wants/"
+    # A getty that stops hangs up the console, and can leave journald blocked on it.
+    ln -s /dev/null "$units/serial-getty@.service"
     tar -C "$root" -cf "$LAB_DIR/machine-$host/over" . &&
         qemu-img create -q -f qcow2 -F raw -b "$DEBIAN_DISK" \
             "$LAB_DIR/machine-$host/disk"
