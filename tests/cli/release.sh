@@ -63,8 +63,9 @@ truncate -s 16M "$LAB_DIR/second"
 sed -i '/^\[lun/,$d' "$LAB_DIR/b/detour.conf"
 printf '[lun second]\ndevice = %s\nfence = drain\n' "$LAB_DIR/second" >>"$LAB_DIR/b/detour.conf"
 start_proxy b
-lab_start old b nbdkit -f -U "$LAB_RUN/b/old.nbd" "$BUILD/nbdkit-detour-plugin.so" "config=$LAB_DIR/b.conf" lun=disk
-eventually test -S "$LAB_RUN/b/plugin-disk-main.sock"
+lab_start old b "${LAB_WRAP[@]}" nbdkit -f -U "$LAB_RUN/b/old.nbd" "$BUILD/nbdkit-detour-plugin.so" \
+    "config=$LAB_DIR/b.conf" lun=disk
+eventually test -S "$LAB_RUN/b/plugin-disk-main.sock" || lab_failed "the old plugin does not start"
 check "while a proxy reports a plugin" release 1 "^b: a plugin runs there" disk c
 stop old
 check_fails "until then nobody else can write" "write failed" plain_write
