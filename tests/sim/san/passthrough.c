@@ -272,7 +272,8 @@ sg_io(struct node d, struct sg_io_hdr *h)
     struct command c = decode(h->cmdp, h->dxferp);
     struct vpd_83 page = vpd_83_of(d.lun);
     enum outcome o = send(d, &c, 0);
-    const uint8_t mode[24] = {23, [4] = 0x08, 18, view_array_has_cache() << 2};
+    const uint8_t mode[24] = {23, [4] = 0x08, 18,
+                              view_array_has_cache() ? 0x04 : 0};
 
     h->status = o >= SENSE      ? STATUS_CHECK
                 : o == CONFLICT ? STATUS_CONFLICT
