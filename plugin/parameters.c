@@ -281,15 +281,3 @@ parameters_complete(struct parameters *p)
     }
     return 0;
 }
-
-void
-parameters_fini(struct parameters *p)
-{
-    config_destroy(p->config);
-    free(p->lun_name);
-    free(p->file);
-    free(p->socket);
-    free(p->vhost);
-    free(p->serial);
-    free(p->client);
-}

@@ -25,7 +25,7 @@ struct parameters {
 /* parameters_set - one parameter; p begins as all zeroes.
  *
  * errors:  -1 and a message: no such key, given twice, no memory
- * owns:    p, until parameters_fini
+ * owns:    p is never freed, because threads use it until the process exits
  */
 int parameters_set(struct parameters *p, const char *key, const char *value);
 
@@ -35,8 +35,5 @@ int parameters_set(struct parameters *p, const char *key, const char *value);
  * errors:  -1 and messages
  */
 int parameters_complete(struct parameters *p);
-
-/* parameters_fini - free all that p holds; also one of all zeroes. */
-void parameters_fini(struct parameters *p);
 
 #endif

@@ -369,14 +369,6 @@ detour_cleanup(void)
     control = NULL;
 }
 
-static void
-detour_unload(void)
-{
-    parameters_fini(&parameters);
-    free(control_path);
-    free(clients_path);
-}
-
 /* ---- a connection ------------------------------------------------------ */
 
 /* 0: it does not come from this host, or nobody can tell. */
@@ -738,7 +730,6 @@ static struct nbdkit_plugin plugin = {
         "Serves a shared LUN to this host's virtual machines.  When all local "
         "paths\n"
         "are down, I/O fails over through a peer host, using mutual TLS.",
-    .unload = detour_unload,
     .config = detour_config,
     .config_complete = detour_config_complete,
     .config_help = detour_config_help,
