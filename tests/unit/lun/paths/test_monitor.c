@@ -224,7 +224,7 @@ bool
 __wrap_lun_get_keys(struct lun *l, struct lun_keys *k)
 {
     (void)l;
-    k->generation = key_changes;
+    *k = (struct lun_keys){.generation = key_changes};
     return true;
 }
 
