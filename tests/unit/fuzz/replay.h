@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "tests/fuzz/fuzz.h"
+#include "tests/unit/skip.h"
 
 #define MAX_LEN 20000
 
@@ -70,11 +71,15 @@ load(const char *file, uint8_t *data)
 static void
 test_fuzz_corpus_and_mutations_do_not_abort(void **state)
 {
-    DIR *dir = opendir(CORPUS);
+    DIR *dir;
     struct dirent *e;
     unsigned files = 0;
 
     (void)state;
+#ifdef SKIP_REASON
+    skip_because(SKIP_REASON);
+#endif
+    dir = opendir(CORPUS);
     assert_non_null(dir);
     while ((e = readdir(dir))) {
         uint8_t data[MAX_LEN];
