@@ -442,6 +442,7 @@ order(const struct round *r, const struct config_host *fencer)
         *name = r->names[i];
         name->ask = d->unreserved ? EXPORT_ASK_ABORT : EXPORT_ASK_FENCE;
         name->keyless = d->keyless;
+        name->saw_no_key = d->saw_no_key;
         if (fencer == c->self)
             json_decref(ctl_proxies_ask_own(c, name));
         else

@@ -60,6 +60,7 @@ struct share {
     uint64_t left_ms; /* when a connection last ended, or the share began */
     struct share_fence requested[SHARE_FENCES];
     struct share_fence *fencing; /* the one of them that runs, or NULL */
+    struct share_fence replaced; /* by that one; it returns on a withdrawal */
     uint64_t unfinished_ms[LUN_MEMBERS_MAX]; /* share_fence_host, by member */
     uint64_t keyless;                        /* as in share_status */
     struct {

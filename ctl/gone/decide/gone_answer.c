@@ -290,6 +290,7 @@ gone_report_parse(json_t *json, size_t ntargets)
     report->knows_targets = hosts != nullptr;
     report->unreserved = abort != nullptr;
     report->no_fences = field_true(json, "no_fences");
+    report->withdraws = field_true(json, "withdraws");
     if (!hosts || is_present(job, "unable"))
         field_print(report->unable, sizeof report->unable, "%s",
                     read_word(&r, json, "unable"));

@@ -108,6 +108,7 @@ struct gone_report {
     bool ready;
     bool unreserved;    /* it can only abort; ready and fence are about that */
     bool no_fences;     /* the LUN is never reserved */
+    bool withdraws;     /* it knows export_name.saw_no_key */
     bool knows_targets; /* otherwise it is unable, and reports nothing else */
     struct gone_report_host {
         bool key, fenced, off;

@@ -298,6 +298,9 @@ step_for_targets(const struct gone_view *v, double fence_s,
     if ((isolated || !v->cheap) && o.keys > 0 && o.repeated == o.keys &&
         fence_s < spacing_s(v))
         return GONE_SPACED;
+    /* The objections are about hosts with a key, and the report can be seconds old. */
+    d->saw_no_key = o.keys == 0 && answer_of(v, d->fencer) &&
+                    answer_of(v, d->fencer)->withdraws;
     return GONE_ORDER;
 }
 

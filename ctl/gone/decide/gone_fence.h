@@ -123,6 +123,7 @@ struct gone_decision {
     size_t fencer;   /* the member that orders go to, or that has failed */
     size_t cleared;  /* the target that there is evidence about */
     bool keyless;    /* GONE_ORDER: as in export_name */
+    bool saw_no_key; /* likewise */
     bool unreserved; /* GONE_ORDER: with EXPORT_ASK_ABORT */
     bool refused;    /* GONE_FAILED: no proxy accepts the request */
     const char

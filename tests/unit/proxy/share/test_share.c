@@ -33,6 +33,7 @@ static struct fake {
     pthread_cond_t changed;
     struct lun_status st;
     struct lun_keys keys;
+    uint64_t unread_key; /* the next reading finds it */
     bool usable;
     bool blocked; /* in the kernel; the monitor has not noticed */
     unsigned registers, releases, fences;
@@ -604,13 +605,76 @@ __wrap_lun_as_rival(struct lun *l, unsigned host, struct rival *r)
 
 int __wrap_lun_refresh_keys(struct lun *l, uint64_t deadline_ms);
 
-/* As without a registration, until the fence's time is over. */
+/* Without a registration, it fails when the fence's time is over. */
 int
 __wrap_lun_refresh_keys(struct lun *l, uint64_t deadline_ms)
 {
     (void)l, (void)deadline_ms;
-    moved_ms += SHARE_FENCE_MS;
-    return -EBADE;
+    SCOPED_LOCK(&fake.lock);
+    if (fake.st.registration != LUN_REGISTERED) {
+        moved_ms += SHARE_FENCE_MS;
+        return -EBADE;
+    }
+    if (fake.unread_key)
+        fake.keys.keys[fake.keys.n++] = fake.unread_key;
+    fake.unread_key = 0;
+    return 0;
+}
+
+uint32_t __wrap_lun_aborted_epoch(struct lun *l, unsigned host);
+bool __wrap_lun_lacks_receipt(struct lun *l, unsigned host);
+
+uint32_t
+__wrap_lun_aborted_epoch(struct lun *, unsigned)
+{
+    return 0;
+}
+
+bool
+__wrap_lun_lacks_receipt(struct lun *, unsigned)
+{
+    return false;
+}
+
+/* returns: the age of the last fence of c, once this request has ended */
+static double
+request_fence(struct share *s, bool saw_no_key)
+{
+    struct export_name e = {.fence = {"3:c"},
+                            .nfence = 1,
+                            .ask = EXPORT_ASK_FENCE,
+                            .saw_no_key = saw_no_key};
+    static const _Atomic uint64_t heard_ms[3];
+    uint64_t deadline_ms = clock_ms() + PATIENCE_MS;
+
+    for (; clock_ms() < deadline_ms; usleep(1000)) {
+        json_auto_t *answer = share_fence_ask(s, &hosts[1], &e, heard_ms);
+        const char *state;
+        double age_s;
+
+        assert_int_equal(json_unpack(answer, "{s:{s:s, s:F}}", "fence", "state",
+                                     &state, "age_s", &age_s),
+                         0);
+        if (strcmp(state, "done") == 0)
+            return age_s;
+        e.ask = EXPORT_ASK_FENCED;
+    }
+    fail_msg("the fence has not completed");
+    return 0;
+}
+
+static void
+test_share_key_that_the_asker_has_not_seen_is_not_fenced(void **state)
+{
+    set_keys(clock_ms(), key_pack((struct key){0, 1, 8}),
+             key_pack((struct key){0, 2, 5}));
+    request_fence(*state, true);
+    time_passes(20000);
+    LOCKED(&fake.lock, fake.unread_key = key_pack((struct key){0, 3, 2}));
+    assert_true(request_fence(*state, true) >= 20);
+    assert_int_equal(fake.fences, 0);
+    request_fence(*state, false);
+    assert_int_equal(fake.fences, 1);
 }
 
 static void
@@ -831,6 +895,7 @@ main(void)
         TEST(test_share_hung_old_write_refuses_in_time),
         TEST(test_share_old_connection_that_stays_refuses_in_time),
         TEST(test_share_failed_fence_refuses),
+        TEST(test_share_key_that_the_asker_has_not_seen_is_not_fenced),
         TEST(test_share_fence_without_paths_blames_no_conflict),
         TEST(test_share_fenced_cuts_and_registers_anew),
         TEST(test_share_registering_gets_more_time),

@@ -127,6 +127,19 @@ test_host_without_a_key_costs_one_reading(void **state)
 }
 
 static void
+test_order_for_a_host_without_a_key_says_so(void **state)
+{
+    (void)state;
+    knows(0, "key", json_false());
+    assert_false(gone_fence_decide(parsed()).saw_no_key);
+    json_object_set_new(answers[0], "withdraws", json_true());
+    assert_true(gone_fence_decide(parsed()).saw_no_key);
+    knows(0, "key", json_true());
+    assert_step(GONE_ORDER);
+    assert_false(gone_fence_decide(parsed()).saw_no_key);
+}
+
+static void
 add_target_with_key(void)
 {
     v.targets[0].blocks = true;
@@ -534,6 +547,7 @@ main(void)
         T(test_old_fence_does_not_cover_a_host_with_a_new_key),
         T(test_costly_fences_of_a_host_that_lives_are_spaced_out),
         T(test_host_without_a_key_costs_one_reading),
+        T(test_order_for_a_host_without_a_key_says_so),
         T(test_host_that_reaches_nobody_sends_no_costly_fence),
         T(test_failure_of_tls_fences_nobody),
         T(test_brief_silence_costs_no_fence),
