@@ -162,10 +162,14 @@ lab_kill vm-h2 TERM
 disk_start h2 second
 refused "or under a vhost-user disk" 'detour-vhost@vm7.service uses this LUN'
 machine h2 systemctl stop detour-vhost@vm7
+# As the upgrade from 0.6.0 leaves it.
+printf '[Service]\nGroup=kvm\n' \
+    >"$(root_of h1)/etc/systemd/system/detour-plugin@second.service.d/00-socket-group.conf"
 runs "both are removed"
 is "the vhost-user disk has forgotten h3" "$(disk_peers)" h2
 is "h1 knows neither" "$(sections h1)" "h1 h2 vmstore"
-is "a later LUN of that name inherits no grant" "$(granted_to h1 second)" ""
+is "a later LUN of that name inherits no grant" \
+    "$(machine h1 systemctl show --property Group detour-plugin@second)" Group=
 is "nothing of detour is left on h3" "$(CLUSTER=(h3) && fingerprint | grep detour)" ""
 check "h3's certificate is revoked" machine h1 sh -c \
     'openssl crl -in /etc/detour/ca-crl.pem -noout -text | grep "Serial Number"'

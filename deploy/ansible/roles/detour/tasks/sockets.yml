@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # The sockets of the LUNs in detour_sockets get their socket_group, or lose the role's earlier grant.
+# One that is marked as removed also loses the grant of the upgrade from 0.6.0.
 ---
 - name: Grant the sockets that VMs use, and no others
   ansible.builtin.shell: |
@@ -12,13 +13,16 @@
         mkdir -p "${file%/*}"
         printf '[Service]\nGroup=%s\n' "$group" | tee "$file"
     else
-        [ -e "$file" ] || exit 0
-        rm --verbose "$file"
-        rmdir --ignore-fail-on-non-empty "${file%/*}"
+        rm --force --verbose "$file" {{ '"${file%/*}/00-socket-group.conf"' if item.removed is defined }}
+        [ ! -d "${file%/*}" ] || rmdir --ignore-fail-on-non-empty "${file%/*}"
     fi
-    systemctl daemon-reload
   register: detour_granted
   changed_when: detour_granted.stdout | length > 0
   loop: "{{ detour_sockets }}"
   loop_control:
     label: "{{ item.name }}"
+
+# An earlier run may have ended before this task.
+- name: Make systemd read the grants
+  ansible.builtin.systemd:
+    daemon_reload: true

@@ -84,7 +84,7 @@
 # Another LUN can get this name later.
 - ansible.builtin.import_tasks: sockets.yml
   vars:
-    detour_sockets: [{name: "{{ detour_lun.name }}", settings: {}}]
+    detour_sockets: [{name: "{{ detour_lun.name }}", settings: {}, removed: true}]
 
 # The LUN may be retired in a later run, and another one can have its device's name by then.
 - name: Record the multipath device of {{ detour_lun.name }}
