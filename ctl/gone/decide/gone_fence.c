@@ -199,6 +199,7 @@ struct objections {
     size_t recent;   /* of those: heard within GONE_SWITCH_S */
     size_t repeated; /* of those: they seem to have outlived the last fence */
     double seen_s;   /* the shortest of the silent ones */
+    uint64_t without_key; /* bit i: target i */
 };
 
 /* Its second heartbeat since the question would save the fence. */
@@ -254,6 +255,7 @@ find_objections(const struct gone_view *v, double fence_s,
         o.early |= doubt && !t->off && t->seen_s < GONE_PATIENCE_S;
         o.unreserved |= d->unreserved && !has_lost_power(t) &&
                         (f.key || doubt || t->cause == GONE_STUCK);
+        o.without_key |= (uint64_t)!f.key << i;
         if (!f.key)
             continue;
         o.keys++;
@@ -299,8 +301,8 @@ step_for_targets(const struct gone_view *v, double fence_s,
         fence_s < spacing_s(v))
         return GONE_SPACED;
     /* The objections are about hosts with a key, and the report can be seconds old. */
-    d->saw_no_key = o.keys == 0 && answer_of(v, d->fencer) &&
-                    answer_of(v, d->fencer)->withdraws;
+    if (answer_of(v, d->fencer) && answer_of(v, d->fencer)->withdraws)
+        d->saw_no_key = o.without_key;
     return GONE_ORDER;
 }
 

@@ -122,8 +122,8 @@ struct gone_decision {
     enum gone_step step;
     size_t fencer;   /* the member that orders go to, or that has failed */
     size_t cleared;  /* the target that there is evidence about */
+    uint64_t saw_no_key; /* GONE_ORDER: as in export_name */
     bool keyless;    /* GONE_ORDER: as in export_name */
-    bool saw_no_key; /* likewise */
     bool unreserved; /* GONE_ORDER: with EXPORT_ASK_ABORT */
     bool refused;    /* GONE_FAILED: no proxy accepts the request */
     const char

@@ -137,6 +137,8 @@ test_order_for_a_host_without_a_key_says_so(void **state)
     knows(0, "key", json_true());
     assert_step(GONE_ORDER);
     assert_false(gone_fence_decide(parsed()).saw_no_key);
+    v.targets[v.ntargets++] = v.targets[0];
+    assert_int_equal(gone_fence_decide(parsed()).saw_no_key, 2);
 }
 
 static void
