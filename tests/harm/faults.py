@@ -698,6 +698,16 @@ async def vm_killed(w: World, v: Host, dice: Random) -> None:
     w.move(trap.vms, dice.choice(w.others(v)))
 
 
+@episode(cards=0)
+async def vm_killed_unsettled(w: World, v: Host, dice: Random) -> None:
+    """Its stop waits for nothing, so only the hook of its start can."""
+    trap = Trap(w, [vm for vm in w.on(v) if vm.front != "device"][:1])
+    await trap.hold(v, control_too=True)
+    w.meanwhile(trap.spring(WAITS_S + 1))
+    await asyncio.gather(*(vm.kill() for vm in trap.vms))
+    await w.start_vms(trap.vms, dice.choice(w.others(v)))
+
+
 @episode(cards=2)
 async def vm_restarts(w: World, v: Host, dice: Random) -> None:
     """At once and on the same host, whose plugin must order the old and the new writes."""
