@@ -165,6 +165,11 @@ clear(const struct leave *l, struct lun *lun, struct lun_keys *keys)
     if (err)
         return err;
     err = reserved ? fence_others(l, lun, keys, end_ms) : 0;
+    /* LIO blocks a session whose predecessor's key was removed.  The registration
+     * after a conflict ends that: KEY_UNBLOCK. */
+    if (err == -EBADE)
+        err = register_anew(l, lun, end_ms)
+                  ?: fence_others(l, lun, keys, end_ms);
     if (!err || err == -EPERM) /* the target cannot fence */
         err = lun_clear(lun, end_ms);
     return err == -EBUSY ? -ENOTEMPTY : err;
