@@ -116,7 +116,7 @@ route_init(struct route *r, const struct route_options *opt,
     r->since_ms = r->started_ms = now_ms;
     r->peer = r->served_by = r->wanted = r->fencer = ROUTE_SELF;
     r->left = true;
-    r->hold_down_ms = opt->failback_after_ms;
+    r->hold_down_ms = r->backoff_ms = opt->failback_after_ms;
     snprintf(r->reason, sizeof r->reason, "starting");
 }
 
@@ -207,10 +207,10 @@ next_route(struct route *r, const struct scene *s, const char *why,
                  ROUTE_DO_NOTHING);
 }
 
-static void
-slow_down(struct route *r, const struct scene *s)
+static uint64_t
+doubled(uint64_t wait_ms, const struct scene *s)
 {
-    r->hold_down_ms = MIN(r->hold_down_ms * 2, s->opt->failback_max_ms);
+    return MIN(wait_ms * 2, s->opt->failback_max_ms);
 }
 
 /* The I/O has left the local paths.  If soon after a return, be slower to
@@ -227,7 +227,7 @@ damp(struct route *r, const struct scene *s)
     if (s->now_ms - r->home_ms >= s->opt->failback_max_ms)
         r->hold_down_ms = s->opt->failback_after_ms;
     else
-        slow_down(r, s);
+        r->hold_down_ms = doubled(r->hold_down_ms, s);
 }
 
 /* Probes pass on a link that loses commands, so they cannot show its repair. */
@@ -441,7 +441,7 @@ return_ms(const struct route *r, const struct scene *s)
 
     if (r->starting && from < r->started_ms + ROUTE_LOGIN_MS)
         return from;
-    return MAX(from, r->home_failed_ms) + route_hold_down_ms(r, s->opt);
+    return MAX(from + route_hold_down_ms(r, s->opt), r->backoff_until_ms);
 }
 
 /* A failback stops all I/O until the slow requests have completed.  But this host's
@@ -722,11 +722,13 @@ step_returning(struct route *r, const struct scene *s)
         if ((r->served_by != ROUTE_SELF && !r->sent_away) || r->home_ms == 0)
             r->home_ms = s->now_ms;
         r->peer = r->served_by = ROUTE_SELF;
+        r->backoff_ms = s->opt->failback_after_ms;
         return enter(r, s, ROUTE_LOCAL, NULL, ROUTE_DO_NOTHING);
     case ROUTE_EV_HOME_FAILED:
         if (r->quiet) { /* the VMs were well where they were */
-            slow_down(r, s);
-            r->home_failed_ms = s->now_ms;
+            r->backoff_ms = doubled(r->backoff_ms, s);
+            r->backoff_until_ms =
+                s->now_ms + r->backoff_ms + s->opt->failback_jitter_ms;
         }
         if (still_served(r, s))
             return stay(r, s);

@@ -240,8 +240,11 @@ struct route {
     /* Since when the local paths have been late but steady, and the serving
      * peer's about as late; or 0. */
     uint64_t both_late_ms;
-    uint64_t home_ms;        /* of the start or the last failback; 0: none */
-    uint64_t home_failed_ms; /* when a return last failed; 0: never */
+    uint64_t home_ms; /* of the start or the last failback; 0: none */
+    /* The wait after a failed failback, which doubles until one succeeds.  It is not
+     * the hold-down, because the local paths have already passed that. */
+    uint64_t backoff_ms;
+    uint64_t backoff_until_ms;
     bool starting; /* the local paths may still be logging in: no hold-down */
     bool quiet;    /* RETURNING: from a peer that served well */
     bool ordered;  /* an order began the move that is under way */

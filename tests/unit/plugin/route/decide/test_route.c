@@ -589,6 +589,36 @@ test_route_flapping_paths_are_trusted_less(void **state)
 }
 
 static void
+fail_to_return_and_retry(struct world *w, uint64_t wait_ms)
+{
+    assert_int_equal(step(w, ROUTE_EV_HOME_FAILED, SELF), NOTHING);
+    w->now += wait_ms + w->opt.failback_jitter_ms - 1;
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), NOTHING);
+    w->now++;
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), HOME);
+}
+
+static void
+test_route_failed_return_does_not_repeat_a_long_hold_down(void **state)
+{
+    struct world *w = *state;
+
+    go_local(w);
+    peers_ready(w, 1);
+    for (int outage = 0; outage < 2; outage++) {
+        own_paths(w, false);
+        succeed(w, step(w, ROUTE_EV_TICK, SELF), true);
+        w->r.hold_down_ms = w->opt.failback_max_ms;
+        own_paths(w, true);
+        w->now += route_hold_down_ms(&w->r, &w->opt);
+        assert_int_equal(step(w, ROUTE_EV_TICK, SELF), HOME);
+        fail_to_return_and_retry(w, 2 * w->opt.failback_after_ms);
+        fail_to_return_and_retry(w, 4 * w->opt.failback_after_ms);
+        succeed(w, ROUTE_DO_HOME, false);
+    }
+}
+
+static void
 test_route_drill_does_not_raise_the_hold_down(void **state)
 {
     struct world *w = *state;
@@ -636,6 +666,7 @@ main(void)
         ROUTE_TEST(test_route_failed_return_waits_longer),
         ROUTE_TEST(test_route_failed_return_stays_with_the_peer),
         ROUTE_TEST(test_route_flapping_paths_are_trusted_less),
+        ROUTE_TEST(test_route_failed_return_does_not_repeat_a_long_hold_down),
         ROUTE_TEST(test_route_drill_does_not_raise_the_hold_down),
     };
 
