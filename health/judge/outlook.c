@@ -346,14 +346,15 @@ hold_down(const json_t *plugins)
     double left_s = 0;
 
     JSON_EACH(plugin, plugins) {
-        double s =
-            field_number(json_object_get(plugin, "route"), "hold_down_s", 0) -
-            field_number(judge_verdict(plugin), "since_s", 0);
+        const json_t *route = json_object_get(plugin, "route");
+        double s = field_number(route, "hold_down_s", 0) -
+                   field_number(judge_verdict(plugin), "since_s", 0);
+        double backoff_s = field_number(route, "backoff_left_s", 0);
 
-        if (field_true(json_object_get(plugin, "route"), "local_protected"))
+        if (field_true(route, "local_protected"))
             return json_string("The local device is write-protected, so there "
                                "is no failback while a peer can write.");
-        left_s = s > left_s ? s : left_s;
+        left_s = MAX(left_s, MAX(s, backoff_s));
     }
     if (left_s <= 0)
         return json_string(

@@ -135,6 +135,16 @@ report_wait(struct router *r, const struct route *t,
     return wait;
 }
 
+static double
+backoff_left_s(const struct route *t)
+{
+    uint64_t now = clock_ms();
+
+    return t->backoff_until_ms > now
+               ? (double)(t->backoff_until_ms - now) / 1000
+               : 0;
+}
+
 static json_t *
 report_route(struct router *r, const struct route *t,
              const struct lun_status *st)
@@ -144,7 +154,7 @@ report_route(struct router *r, const struct route *t,
                        : json_string(peers_host(r->peers, t->peer)->name);
 
     return json_pack(
-        "{ss sf so so sI sb so sb sI so sI so sf sf so? so so sb}", "phase",
+        "{ss sf so so sI sb so sb sI so sI so sf sf sf so? so so sb}", "phase",
         route_phase_name(t->phase), "since_s",
         (double)(clock_ms() - t->since_ms) / 1000, "reason",
         reason(r, t->reason), "peer", peer, "generation",
@@ -153,9 +163,10 @@ report_route(struct router *r, const struct route *t,
         (json_int_t)latch_count(&t->latch, clock_ms()), "suspects", suspects(r),
         "changes", (json_int_t)t->changes, "entered", entered(t),
         "redirected_s", redirected_s(t), "hold_down_s",
-        (double)route_hold_down_ms(t, &r->route_opt) / 1000, "save_error",
-        save_error(r), "unfenced", unfenced(r), "wait", report_wait(r, t, st),
-        "local_protected", LOCKED(&r->lock, r->protection.avoids_local));
+        (double)route_hold_down_ms(t, &r->route_opt) / 1000, "backoff_left_s",
+        backoff_left_s(t), "save_error", save_error(r), "unfenced", unfenced(r),
+        "wait", report_wait(r, t, st), "local_protected",
+        LOCKED(&r->lock, r->protection.avoids_local));
 }
 
 json_t *

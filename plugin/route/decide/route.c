@@ -116,7 +116,7 @@ route_init(struct route *r, const struct route_options *opt,
     r->since_ms = r->started_ms = now_ms;
     r->peer = r->served_by = r->wanted = r->fencer = ROUTE_SELF;
     r->left = true;
-    r->hold_down_ms = r->backoff_ms = opt->failback_after_ms;
+    r->hold_down_ms = opt->failback_after_ms;
     snprintf(r->reason, sizeof r->reason, "starting");
 }
 
@@ -709,6 +709,16 @@ count_failback(struct route *r, const struct scene *s)
         latch_switched(&r->latch, s->opt->switch_limit, false, s->now_ms);
 }
 
+static void
+back_off(struct route *r, const struct scene *s)
+{
+    uint64_t least_ms = MAX(s->opt->failback_after_ms, s->opt->retry_ms);
+
+    r->backoff_ms = doubled(MAX(r->backoff_ms, least_ms), s);
+    r->backoff_until_ms =
+        s->now_ms + r->backoff_ms + s->opt->failback_jitter_ms;
+}
+
 static enum route_do
 step_returning(struct route *r, const struct scene *s)
 {
@@ -722,14 +732,11 @@ step_returning(struct route *r, const struct scene *s)
         if ((r->served_by != ROUTE_SELF && !r->sent_away) || r->home_ms == 0)
             r->home_ms = s->now_ms;
         r->peer = r->served_by = ROUTE_SELF;
-        r->backoff_ms = s->opt->failback_after_ms;
+        r->backoff_ms = r->backoff_until_ms = 0;
         return enter(r, s, ROUTE_LOCAL, NULL, ROUTE_DO_NOTHING);
     case ROUTE_EV_HOME_FAILED:
-        if (r->quiet) { /* the VMs were well where they were */
-            r->backoff_ms = doubled(r->backoff_ms, s);
-            r->backoff_until_ms =
-                s->now_ms + r->backoff_ms + s->opt->failback_jitter_ms;
-        }
+        if (r->quiet) /* the VMs were well where they were */
+            back_off(r, s);
         if (still_served(r, s))
             return stay(r, s);
         return next_route(r, s, s->ev->why, false);

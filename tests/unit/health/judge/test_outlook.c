@@ -152,6 +152,18 @@ test_hold_down_counts_down(void **state)
 }
 
 static void
+test_wait_after_a_failed_failback_counts_down(void **state)
+{
+    (void)state;
+    expect(
+        "'route': {'phase': 'redirected', 'peer': 'b', 'since_s': 15, "
+        "'hold_down_s': 10, 'backoff_left_s': 17}, 'lun_status': {'verdict': "
+        "{'state': 'good', 'since_s': 14}}, " READY,
+        "I/O to vmstore is redirected through b (15 s), and local paths "
+        "work. Failback is automatic in 17 s if the paths stay up.");
+}
+
+static void
 test_outlook_of_nothing_known(void **state)
 {
     (void)state;
@@ -167,6 +179,7 @@ main(void)
         cmocka_unit_test(test_outlook_of_vms_that_run),
         cmocka_unit_test(test_no_failover_names_the_peer_without_paths),
         cmocka_unit_test(test_hold_down_counts_down),
+        cmocka_unit_test(test_wait_after_a_failed_failback_counts_down),
         cmocka_unit_test(test_outlook_of_nothing_known),
     };
 

@@ -612,10 +612,38 @@ test_route_failed_return_does_not_repeat_a_long_hold_down(void **state)
         own_paths(w, true);
         w->now += route_hold_down_ms(&w->r, &w->opt);
         assert_int_equal(step(w, ROUTE_EV_TICK, SELF), HOME);
-        fail_to_return_and_retry(w, 2 * w->opt.failback_after_ms);
-        fail_to_return_and_retry(w, 4 * w->opt.failback_after_ms);
+        fail_to_return_and_retry(w, 2ULL * w->opt.failback_after_ms);
+        fail_to_return_and_retry(w, 4ULL * w->opt.failback_after_ms);
         succeed(w, ROUTE_DO_HOME, false);
     }
+}
+
+static void
+test_route_failed_return_waits_even_without_a_hold_down(void **state)
+{
+    struct world *w = *state;
+
+    w->opt.failback_after_ms = 0;
+    go_redirected(w, 0);
+    own_paths(w, true);
+    w->now += route_hold_down_ms(&w->r, &w->opt);
+    assert_int_equal(step(w, ROUTE_EV_TICK, SELF), HOME);
+    fail_to_return_and_retry(w, 2ULL * w->opt.retry_ms);
+}
+
+static void
+test_route_failback_ends_the_wait_after_failed_ones(void **state)
+{
+    struct world *w = *state;
+
+    go_redirected(w, 0);
+    own_paths(w, true);
+    for (int i = 0; i < 5; i++) {
+        assert_int_equal(step(w, ROUTE_EV_RETURN, SELF), HOME);
+        assert_int_equal(step(w, ROUTE_EV_HOME_FAILED, SELF), NOTHING);
+    }
+    succeed(w, step(w, ROUTE_EV_RETURN, SELF), false);
+    flap(w);
 }
 
 static void
@@ -667,6 +695,8 @@ main(void)
         ROUTE_TEST(test_route_failed_return_stays_with_the_peer),
         ROUTE_TEST(test_route_flapping_paths_are_trusted_less),
         ROUTE_TEST(test_route_failed_return_does_not_repeat_a_long_hold_down),
+        ROUTE_TEST(test_route_failed_return_waits_even_without_a_hold_down),
+        ROUTE_TEST(test_route_failback_ends_the_wait_after_failed_ones),
         ROUTE_TEST(test_route_drill_does_not_raise_the_hold_down),
     };
 
