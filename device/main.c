@@ -379,7 +379,7 @@ look_at_lun(struct device *d)
 {
     struct served now;
 
-    if (served_open(&d->by, "", false, &now) < 0)
+    if (served_look(&d->served, false, &now) < 0)
         return;
     if (d->driver->over_socket && d->knows && !d->served.follows &&
         (now.follows || !same_size(now.size, d->served.size) ||
@@ -387,7 +387,6 @@ look_at_lun(struct device *d)
         retire_socket(d);
     d->served.size = now.size;
     d->served.readonly = now.readonly;
-    served_close(&now);
 }
 
 /* Waits for that, as long as the plugin lives and nobody asks us to stop. */
@@ -395,10 +394,8 @@ static bool
 lun_answers(const struct device *d)
 {
     struct served now;
-    int e = served_open(&d->by, "", true, &now);
 
-    served_close(&now);
-    return e == 0;
+    return served_look(&d->served, true, &now) == 0;
 }
 
 /* The kernel may see the end of its socket later than we do, or have one of

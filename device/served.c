@@ -11,11 +11,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
 
 #include "common/nbd/nbd.h"
+#include "common/scoped.h"
 
 /* The kernel's driver knows simple replies only. */
 static int
@@ -248,6 +250,22 @@ served_open(const struct served_by *by, const char *export, bool reads,
         served_close(s);
     }
     nbd_close(h); /* its descriptor; it says nothing to the server */
+    return e;
+}
+
+int
+served_look(const struct served *s, bool reads, struct served *now)
+{
+    SCOPED_FD stop = epoll_create1(EPOLL_CLOEXEC);
+    struct epoll_event readable = {.events = EPOLLIN},
+                       closed = {.events = EPOLLHUP};
+    int e;
+
+    if (stop < 0 || epoll_ctl(stop, EPOLL_CTL_ADD, s->by.stop, &readable) < 0 ||
+        epoll_ctl(stop, EPOLL_CTL_ADD, s->fd, &closed) < 0)
+        return -errno;
+    e = served_open(&(struct served_by){s->by.path, stop}, "", reads, now);
+    served_close(now);
     return e;
 }
 

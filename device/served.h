@@ -13,7 +13,7 @@
 /* Where to connect to. */
 struct served_by {
     const char *path; /* a Unix socket */
-    int stop;         /* a signalfd; -1: none */
+    int stop;         /* ends a wait when it can be read; -1: none */
 };
 
 struct served {
@@ -44,6 +44,12 @@ struct served {
  */
 int served_open(const struct served_by *by, const char *export, bool reads,
                 struct served *s);
+
+/* served_look - ask the server of s what it offers now, on a connection that is closed
+ * again.  It is as served_open, but also stops when the server closes s, because the
+ * path may lead to a successor by then. */
+[[nodiscard]] int served_look(const struct served *s, bool reads,
+                              struct served *now);
 
 /* served_flush - flush the LUN, on a connection of its own.  It waits for a route, or
  * for by->stop.

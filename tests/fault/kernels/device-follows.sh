@@ -39,6 +39,12 @@ write_block() {
 
 state_is() { [[ $(in_host a cat "$LAB_RUN/a/device-$LAB_LUN.json" | jq -r .state) == "$1" ]]; }
 
+# pause NAME PROGRAM - a signal reaches the host later than the next command may.
+pause() {
+    lab_signal "$1" STOP
+    eventually in_host a pgrep --runstates T -x "$2" || lab_failed "$1 does not stop"
+}
+
 can_grow() {
     [[ $driver == nbd ]] || printf '%s\n' 6.16 "$(in_host a uname -r)" | sort -VC
 }
@@ -71,10 +77,10 @@ else
     pass "it has grown # SKIP ublk cannot grow before Linux 6.16: set LAB_LINUX"
 fi
 
-lab_signal device-a STOP
+pause device-a detour-device
 stop_plugin a
 start_plugin a
-lab_signal plugin-a-vm STOP
+pause plugin-a-vm nbdkit
 lab_signal device-a CONT
 check "while a new plugin is silent, the device is reported as waiting" eventually state_is waiting
 lab_signal plugin-a-vm CONT
@@ -100,7 +106,7 @@ if [[ $driver == ublk ]]; then
     disable_io_uring 0
     check "it takes the device over later" within 60000 state_is serving
 fi
-lab_signal device-a STOP
+pause device-a detour-device
 stop_plugin a
 start_plugin a
 check "status fails if the new plugin does not get the device" eventually fails
