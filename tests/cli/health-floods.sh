@@ -1,8 +1,9 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick
+# tier: quick; needs: idle
 # Seven peers send answers with long texts or many elements.  detour-health keeps
-# serving its pages, within the memory of its unit.
+# serving its pages, within the memory of its unit.  Its plugin must send 4 MB within
+# the 1 s that detour-health waits, so the machine must be idle.
 set -u
 
 TOP=$(realpath "$(dirname "$0")/../..")
