@@ -164,7 +164,7 @@ before_dev_loss() {
 # The link that had sda returns last, so that the disks change their names.
 step_dev_loss() {
     local h outage first=1
-    [[ $OLD_DISKS != sda* ]] || first=2
+    [[ $(head -n $((1 + ${#MORE_LUNS[@]})) <<<"$OLD_DISKS") != *'sda '* ]] || first=2
     for h in "${VICTIMS[@]}"; do black_hole "$h"; done
     sleep 30 &
     outage=$!
