@@ -42,7 +42,7 @@ reserve_rule_lost(const struct reserve_memory *memory, const char *id,
 
     if (!memory->id[0] || strcmp(memory->id, id) != 0)
         return false;
-    return keys->generation <= keys->n ||
+    return memory->keys == RESERVE_LOST || keys->generation <= keys->n ||
            before - memory->generation < memory->keys;
 }
 

@@ -19,8 +19,11 @@
 struct reserve_memory {
     char id[LUN_ID_MAX]; /* of the LUN; "": nothing is remembered */
     uint32_t generation; /* PRGENERATION */
-    uint32_t keys;       /* distinct keys */
+    uint32_t keys;       /* distinct keys, or RESERVE_LOST */
 };
+
+/* A process has seen that the reservation was lost, and not yet that it is back. */
+constexpr uint32_t RESERVE_LOST = UINT32_MAX;
 
 /* reserve_rule_missing - the members of opt that have no key among keys.
  *

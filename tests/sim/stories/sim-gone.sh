@@ -62,6 +62,8 @@ check "also if the array has lost its key" \
     story='cut:3+30 death:3@0.5+30 forget@0.6 start-vm:1@12 start-vm:2@18'
 check "but a silent one is waited for" \
     holds '!stale && start > 10 && fences == 0' "${site[@]}" reserve=manual story='cut:3+18 vanish:3@0.5+20'
+check "a reboot while a lost reservation is restored does not hide a dead host's write" \
+    holds '!stale' seeds=8 hosts=2 paths=4 pr_ms=300 story='cut:1+30 forget@0.3 reboot:2@1.6+4 vanish:1@7+20'
 check "a dead host whose key an NVMe target has lost is waited for" \
     holds '!stale' "${site[@]}" transport=nvme story='cut:1+30 forget@0.2 death:1@0.3+35'
 # Such a LUN is never reserved, and status says so.

@@ -116,6 +116,53 @@ test_unreadable_file_is_read_again(void **state)
     lun_destroy(l, soon());
 }
 
+static struct lun *
+start_process()
+{
+    struct lun_options opt = fixture_options(fixture_path("disk"));
+
+    opt.fence = LUN_FENCE_PR;
+    opt.reserve = LUN_RESERVE_MANUAL;
+    return fixture_lun(&opt);
+}
+
+/* What a new process makes of a LUN whose PRGENERATION has moved far. */
+static int
+successor_reserves()
+{
+    struct lun *l = start_process();
+    int due = lun_reservation_check(l, &(struct lun_keys){.generation = 90});
+
+    lun_destroy(l, soon());
+    return due;
+}
+
+static void
+test_seen_loss_is_remembered_until_it_is_restored(void **)
+{
+    const struct lun_keys none = {.generation = 40};
+    struct lun *l;
+
+    fixture_file("disk", 1 << 20);
+    assert_int_equal(reserve_file_remove(fixture_dir, "vm1"), 0);
+    l = start_process();
+    lun_reservation_absent(l, &none);
+    assert_int_equal(successor_reserves(), 0); /* it was never reserved */
+
+    lun_reservation_seen(l);
+    lun_reservation_absent(l, &none);
+    assert_int_equal(successor_reserves(), 1); /* as after a crash */
+    lun_destroy(l, soon());
+    assert_int_equal(successor_reserves(), 1);
+
+    l = start_process();
+    lun_reservation_seen(l);
+    lun_reservation_absent(l, &none);
+    lun_reservation_seen(l);
+    assert_int_equal(successor_reserves(), 0); /* now it was released */
+    lun_destroy(l, soon());
+}
+
 int
 main(void)
 {
@@ -126,6 +173,7 @@ main(void)
         cmocka_unit_test(test_memory_outlives_the_process),
         cmocka_unit_test(test_damaged_file_is_no_memory),
         cmocka_unit_test(test_unreadable_file_is_read_again),
+        cmocka_unit_test(test_seen_loss_is_remembered_until_it_is_restored),
     };
 
     return cmocka_run_group_tests_name("reserve_rule", tests, fixture_setup,
