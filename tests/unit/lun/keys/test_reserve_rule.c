@@ -163,6 +163,28 @@ test_seen_loss_is_remembered_until_it_is_restored(void **)
     lun_destroy(l, soon());
 }
 
+static void
+test_other_processes_keep_the_record_of_a_loss(void **)
+{
+    struct lun *witness, *stopping, *starting;
+
+    fixture_file("disk", 1 << 20);
+    witness = start_process();
+    stopping = start_process();
+    lun_reservation_seen(witness);
+    lun_reservation_seen(stopping);
+    starting = start_process();
+    lun_reservation_absent(witness, &(struct lun_keys){.generation = 40});
+
+    lun_destroy(stopping, soon());
+    assert_int_equal(load("vm1").keys, RESERVE_LOST);
+    assert_int_equal(
+        lun_reservation_check(starting, &(struct lun_keys){.generation = 90}),
+        1);
+    lun_destroy(starting, soon());
+    lun_destroy(witness, soon());
+}
+
 int
 main(void)
 {
@@ -174,6 +196,7 @@ main(void)
         cmocka_unit_test(test_damaged_file_is_no_memory),
         cmocka_unit_test(test_unreadable_file_is_read_again),
         cmocka_unit_test(test_seen_loss_is_remembered_until_it_is_restored),
+        cmocka_unit_test(test_other_processes_keep_the_record_of_a_loss),
     };
 
     return cmocka_run_group_tests_name("reserve_rule", tests, fixture_setup,
