@@ -243,8 +243,8 @@ judge_group(struct check *k, const char *lun, const struct lvm *lvm,
             TEXT *device = identify(k, field_text(pv, "pv_name"), disk);
 
             check_named(k, finding, CHECK_BYPASS, lun,
-                        "Add that LUN to detour, or take it out of the group "
-                        "with pvmove and vgreduce.",
+                        "Add that LUN to detour. Do not empty it with pvmove, "
+                        "which loses the writes of other hosts.",
                         "Volume group %s also uses %s, without detour. Volumes "
                         "there have no failover.",
                         group, device);

@@ -170,8 +170,8 @@ reserve(struct task *t)
     if (missing && !t->ctl->force) {
         printf("%s: not reserved: these hosts have not registered: ", name);
         print_hosts(&t->opt, missing);
-        printf("Start detour there. If they are down, or no longer write to "
-               "the LUN, use --force.\n");
+        printf("Start detour there. If they have been down, or have not "
+               "written to the LUN, for ten minutes, use --force.\n");
         return CTL_NOT_AS_WANTED;
     }
     if (!t->ctl->force && (has_direct_users(t) || has_unkeyed_paths(t)))

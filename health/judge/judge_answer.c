@@ -247,7 +247,8 @@ check_reservation(struct bench *b, const char *lun, const json_t *status)
             ? "When no other initiator writes to the LUN"
         : l && l->reserve == CONFIG_RESERVE_MANUAL
             ? "Start detour on these hosts, then"
-            : "Start detour on these hosts. If they stay down, add --force to",
+            : "Start detour on these hosts. If they have been down for ten "
+              "minutes, add --force to",
         lun);
     c.value = field_value(r, "state");
     bench_add(b, &c);
@@ -429,7 +430,7 @@ check_suspension(struct bench *b, const char *lun, const json_t *plugin)
     if (!field_true(plugin, "flushes_suspended"))
         return;
     field_print(advice, sizeof advice,
-                "Kill this LUN's VMs on this host, unless the array's log "
+                "Kill this LUN's VMs on all hosts, unless the array's log "
                 "shows that it lost nothing. Then run: detourctl confirm-loss "
                 "%s",
                 lun);

@@ -70,8 +70,8 @@ static const char *const advice_texts[] = {
     [WAIT_OR_UNDRAIN] =
         "wait, or restore that peer's paths; undrain it if it is drained",
     [CHECK_CONNECTION] = "check the certificates and the firewall",
-    [RESTORE_OR_FORCE] = "restore that peer, or power it off and run detourctl "
-                         "gone --any --force",
+    [RESTORE_OR_FORCE] = "restore that peer, or power it off, wait ten "
+                         "minutes, and run detourctl gone --any --force",
     [END_STALL] = "run detourctl status on that host; if no VM was killed "
                   "there, run detourctl gone --any --force here",
 };

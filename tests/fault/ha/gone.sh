@@ -163,7 +163,7 @@ check "c is drained" eventually proxy_is c drained
 check "which is as good" says 1 'peer c, lun disk: clear' a b
 check "but no host can fence b now, which may have left writes of its own" grep -q \
     'peer b, lun disk: not clear: a cannot fence it (it is drained)' "$LAB_DIR/said"
-check "no time ends that wait" says 1 'peer b, lun disk: not clear: .*gone --any --force' a b --wait 40s
+check "no time ends that wait" says 1 'peer b, lun disk: not clear: .*ten minutes.*gone --any --force' a b --wait 40s
 kill_proxy c
 check "a proxy that was killed is no proof" says 1 \
     'peer c, lun disk: not clear: its proxy does not answer' a b --wait 3s

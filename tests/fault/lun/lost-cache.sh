@@ -68,6 +68,7 @@ check "after a loss, the first flush fails" not flush
 is "so does the other plugin's, once" "$(VM_CLIENT=other vm "h.flush()" "h.flush()" | xargs)" "EIO ok"
 waits loss
 check_fails "status names the remedy" "detourctl +confirm-loss" admin status
+check_fails "for the VMs of all hosts" "VMs on all hosts" admin --json status
 check "writes go on" write
 kill_plugin a
 start_plugin a
