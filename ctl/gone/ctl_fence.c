@@ -304,7 +304,7 @@ drop_cleared(struct round *r, size_t i)
 
     if (step == GONE_QUIESCED || step == GONE_OUTDATED)
         update_line(r, task, task->decision.cleared);
-    else if (step != GONE_LIVES && step != GONE_COVERED)
+    else if (step != GONE_LIVES)
         return false;
     task->decision.step = GONE_NOTHING;
     if (task->view.ntargets == 1)

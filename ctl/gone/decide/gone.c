@@ -12,8 +12,6 @@
  *     session that has ended
  *   failed by the peer's kernel,     unfenced
  *     perhaps still in the array
- *   the same on NVMe, where no host  doubt
- *     can end its own writes
  *   left by a killed proxy           inherited; orphans (as soon as seen)
  *
  * The dead host opens no new session, so that an answer that was asked for
@@ -64,7 +62,7 @@ static const char *const advice_texts[] = {
     [WAIT_OR_OFF] = "wait, or power that peer off and add it to the command",
     [WAIT_OR_CHECK] = "wait, or restore that peer's paths",
     [COMPARE] = "compare the configurations",
-    [OTHER_RELEASE] = "upgrade that host if it runs a release before 0.6.0",
+    [OTHER_RELEASE] = "upgrade that host if it runs a release before 0.7.0",
     [START_OR_OFF] =
         "start its proxy, or power it off and add it to the command",
     [WAIT_OR_UNDRAIN] =
@@ -321,29 +319,19 @@ judge_known(const struct gone *g, const struct gone_word *words,
 
 /* ---- hosts that have died and booted ------------------------------------- */
 
-/* What such hosts say of a peer that has carried their writes. */
-struct testimony {
-    bool carried;
-    bool unfenced; /* no plugin has ended those writes yet */
-};
-
-static struct testimony
-testimony_about(const struct gone *g, const struct gone_word *words,
-                const struct config_host *peer, const char *lun)
+/* Does such a host say that peer has carried writes which no plugin has ended? */
+static bool
+is_unfenced_carrier(const struct gone *g, const struct gone_word *words,
+                    const struct config_host *peer, const char *lun)
 {
-    struct testimony t = {0};
-
     for (size_t i = 0; i < g->config->nhosts; i++) {
         const struct gone_answer *a = words[i].proxy;
-        enum gone_carrier carrier;
 
-        if (!a || !a->names_carriers)
-            continue;
-        carrier = gone_share_carrier(gone_answer_share(a, lun), peer->name);
-        t.carried |= carrier != GONE_CARRIED_NOTHING;
-        t.unfenced |= carrier == GONE_CARRIED_UNFENCED;
+        if (a && a->names_carriers &&
+            gone_share_names_unfenced(gone_answer_share(a, lun), peer->name))
+            return true;
     }
-    return t;
+    return false;
 }
 
 /* Even if it is the only unreachable host. */
@@ -352,7 +340,7 @@ is_silent_carrier(const struct gone *g, const struct gone_word *words,
                   const struct config_host *peer, const char *lun)
 {
     return g->any && gone_is(g, peer) && rule_kept(RULE_BOOTED_CLIENT) &&
-           testimony_about(g, words, peer, lun).unfenced;
+           is_unfenced_carrier(g, words, peer, lun);
 }
 
 /* ---- whom to fence ------------------------------------------------------- */
@@ -371,19 +359,6 @@ is_stuck(const struct gone_share *share, bool blocks)
     /* A host that has booted without paths cannot fence its old keys.  Over
      * iSCSI they count as orphans. */
     return blocks || (!share->settled && share->orphans > 0);
-}
-
-/* A proxy of 0.6.0 on NVMe is clear although one of its writes may be in the array. */
-static bool
-has_doubt(const struct gone_share *share, const json_t *line,
-          struct gone_target *t)
-{
-    if (!share->has_doubt || (line && !field_true(line, "clear")))
-        return false;
-    t->carrier = true;
-    t->idle_s = share->doubt_age_s;
-    t->epoch = share->doubt_epoch;
-    return true;
 }
 
 static bool
@@ -415,8 +390,6 @@ gone_target_of(const struct gone *g, const struct gone_word *words, size_t host,
 {
     const struct gone_word *w = &words[host];
     const struct gone_share *share = gone_answer_share(w->proxy, l->name);
-    struct testimony said = testimony_about(g, words, w->peer, l->name);
-    bool other_died = concerns_but(g, l, w->peer);
 
     *t = (struct gone_target){
         .host = w->peer,
@@ -431,10 +404,10 @@ gone_target_of(const struct gone *g, const struct gone_word *words, size_t host,
             return false;
         t->carrier = is_overdue(share);
         t->idle_s = share->idle_s;
-        return is_stuck(share, t->blocks) ||
-               ((other_died || said.carried) && has_doubt(share, line, t));
+        return is_stuck(share, t->blocks);
     }
-    t->carrier = other_died || said.unfenced;
+    t->carrier = concerns_but(g, l, w->peer) ||
+                 is_unfenced_carrier(g, words, w->peer, l->name);
     if (!g->any && gone_is(g, w->peer) && (!w->alive || !line)) {
         t->cause = GONE_OFF;
         t->off_s = w->proxy_after_s;

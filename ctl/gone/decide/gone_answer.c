@@ -98,14 +98,8 @@ read_sessions(struct reader *r, const json_t *list, struct gone_share *s)
 static void
 read_carried(struct reader *r, const json_t *o, struct gone_share *s)
 {
-    const json_t *doubt = json_object_get(o, "doubt");
     const json_t *carriers = json_object_get(o, "carriers");
 
-    if (doubt) {
-        s->has_doubt = true;
-        s->doubt_epoch = read_number(r, doubt, "epoch");
-        s->doubt_age_s = read_number(r, doubt, "age_s");
-    }
     if (carriers) {
         s->carriers = json_object_get(carriers, "unfenced");
         require(r, json_is_object(s->carriers), "carriers");
@@ -224,15 +218,12 @@ gone_share_lacks(const struct gone_share *s, const char *host)
     return s && field_true(s->absent, host);
 }
 
-enum gone_carrier
-gone_share_carrier(const struct gone_share *s, const char *peer)
+bool
+gone_share_names_unfenced(const struct gone_share *s, const char *peer)
 {
     const json_t *unfenced = s ? json_object_get(s->carriers, peer) : nullptr;
 
-    if (!unfenced)
-        return GONE_CARRIED_NOTHING;
-    return json_is_false(unfenced) ? GONE_CARRIED_FENCED
-                                   : GONE_CARRIED_UNFENCED;
+    return unfenced && !json_is_false(unfenced);
 }
 
 /* ---- what it knows about hosts to fence ---------------------------------- */
@@ -290,7 +281,6 @@ gone_report_parse(json_t *json, size_t ntargets)
     report->knows_targets = hosts != nullptr;
     report->unreserved = abort != nullptr;
     report->no_fences = field_true(json, "no_fences");
-    report->withdraws = field_true(json, "withdraws");
     if (!hosts || is_present(job, "unable"))
         field_print(report->unable, sizeof report->unable, "%s",
                     read_word(&r, json, "unable"));

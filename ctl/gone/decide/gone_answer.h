@@ -34,10 +34,7 @@ struct gone_share {
     bool lists_sessions;
     struct gone_session *sessions;
     size_t nsessions;
-    /* A carried write that may still be in the array. */
-    bool has_doubt;
-    double doubt_epoch, doubt_age_s;
-    /* Peers that carried its host's writes before a boot: gone_share_carrier. */
+    /* Peers that carried its host's writes before a boot. */
     const json_t *carriers;
     double booted_s; /* with carriers: since its proxy began after that boot */
     double quiesce_s; /* NVMe: a lost host's writes end by then; or 0 */
@@ -81,16 +78,9 @@ const struct gone_share *gone_answer_share(const struct gone_answer *a,
  * hint, and no evidence.  s may be nullptr. */
 bool gone_share_lacks(const struct gone_share *s, const char *host);
 
-enum gone_carrier {
-    GONE_CARRIED_NOTHING,
-    GONE_CARRIED_FENCED,   /* a plugin has ended those writes */
-    GONE_CARRIED_UNFENCED, /* none has yet */
-};
-
-/* gone_share_carrier - has peer carried writes of the share's host before that
- * host's boot?  s may be nullptr. */
-enum gone_carrier gone_share_carrier(const struct gone_share *s,
-                                     const char *peer);
+/* gone_share_names_unfenced - has peer carried writes of the share's host before that
+ * host's boot, which no plugin has ended yet?  s may be nullptr. */
+bool gone_share_names_unfenced(const struct gone_share *s, const char *peer);
 
 /* ---- what it knows about hosts to fence: proxy/share/share_fence.h ------- */
 
@@ -108,7 +98,6 @@ struct gone_report {
     bool ready;
     bool unreserved;    /* it can only abort; ready and fence are about that */
     bool no_fences;     /* the LUN is never reserved */
-    bool withdraws;     /* it knows export_name.saw_no_key */
     bool knows_targets; /* otherwise it is unable, and reports nothing else */
     struct gone_report_host {
         bool key, fenced, off;

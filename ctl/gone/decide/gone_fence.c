@@ -124,7 +124,7 @@ is_in_doubt(const struct gone_target *t, const struct facts *f, double fence_s)
     if (f->key || f->fenced)
         return false;
     if (t->cause == GONE_STUCK)
-        return (t->blocks || t->epoch > 0) && t->idle_s < fence_s;
+        return t->blocks && t->idle_s < fence_s;
     return f->last > MAX(f->aborted, f->stopped);
 }
 
@@ -163,8 +163,6 @@ evidence_about(const struct gone_view *v, size_t fencer, size_t target)
     const struct gone_target *t = &v->targets[target];
     struct facts f = facts_of(v, fencer, target);
 
-    if (t->epoch > 0 && f.aborted >= t->epoch)
-        return GONE_COVERED;
     if (v->returned)
         return GONE_NOTHING;
     if (v->quiesce_s > 0 && t->off_s >= v->quiesce_s)
@@ -237,7 +235,7 @@ static bool
 has_lost_power(const struct gone_target *t)
 {
     return t->cause == GONE_OFF || t->off ||
-           (t->cause == GONE_STUCK && !t->blocks && t->epoch == 0);
+           (t->cause == GONE_STUCK && !t->blocks);
 }
 
 static struct objections
@@ -301,8 +299,7 @@ step_for_targets(const struct gone_view *v, double fence_s,
         fence_s < spacing_s(v))
         return GONE_SPACED;
     /* The objections are about hosts with a key, and the report can be seconds old. */
-    if (answer_of(v, d->fencer) && answer_of(v, d->fencer)->withdraws)
-        d->saw_no_key = o.without_key;
+    d->saw_no_key = o.without_key;
     return GONE_ORDER;
 }
 

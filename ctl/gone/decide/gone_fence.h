@@ -73,7 +73,6 @@ struct gone_target {
     double off_s;  /* since the first report that it is off; or 0 */
     double
         idle_s; /* GONE_STUCK: it has taken none of these writes for so long */
-    double epoch; /* an abort of this key or a later one ends them; or 0 */
 };
 
 /* What is known about one LUN. */
@@ -103,7 +102,6 @@ enum gone_step {
     GONE_LIVES,
     GONE_QUIESCED,
     GONE_OUTDATED, /* its writes are older than an earlier fence */
-    GONE_COVERED,  /* an earlier abort has ended them */
     /* On the way to a fence. */
     GONE_WATCH, /* ask the targets again first */
     GONE_ORDER, /* request it */

@@ -251,7 +251,7 @@ assert_not_clear(const char *text, const char *reason, const char *advice)
 
 #define WAIT    "wait, or power that peer off and add it to the command"
 #define COMPARE "compare the configurations"
-#define RELEASE "upgrade that host if it runs a release before 0.6.0"
+#define RELEASE "upgrade that host if it runs a release before 0.7.0"
 
 /* ---- nobody, or somebody else, answers -------------------------------------
  */
@@ -438,8 +438,6 @@ test_gone_answers_that_lack_what_counts(void **state)
                      "its proxy's answer has no valid \"host\"", RELEASE);
     assert_not_clear(SAYS(SERVING ", 'sessions': {}"),
                      "its proxy's answer has no valid \"sessions\"", RELEASE);
-    assert_not_clear(SAYS(SERVING ", 'doubt': {'age_s': 3}"),
-                     "its proxy's answer has no valid \"epoch\"", RELEASE);
     assert_not_clear(SAYS(SERVING ", 'carriers': {'age_s': 3}"),
                      "its proxy's answer has no valid \"carriers\"", RELEASE);
     assert_not_clear("{'luns': [{'lun': 'vm1', 'refused': true}]}",
@@ -751,24 +749,6 @@ test_gone_takes_one_of_two_dead_hosts_for_a_carrier(void **state)
 }
 
 static void
-test_gone_fences_for_a_failed_carried_write_only_after_a_death(void **state)
-{
-    const char *doubts =
-        SAYS(SERVING ", 'doubt': {'epoch': 7, 'age_s': 3}, " QUIET);
-    const char *booted =
-        SAYS("'carriers': {'unfenced': {'c': false}, 'age_s': 2}");
-    struct gone g = {&config, dead, 1, "vm1", false};
-    struct gone_target t;
-
-    (void)state;
-    assert_true(target_of(&g, doubts, NULL, CLEAR, &t));
-    assert_true(t.carrier && t.epoch > 6);
-    g = (struct gone){&config, dead, 0, "vm1", true};
-    assert_false(target_of(&g, doubts, NULL, CLEAR, &t));
-    assert_true(target_of(&g, doubts, booted, CLEAR, &t));
-}
-
-static void
 test_gone_forced_line_is_no_evidence(void **state)
 {
     json_auto_t *lines = parse("[" CLEAR ", {'clear': true, 'warning': 'x'}]");
@@ -804,7 +784,6 @@ main(void)
         T(test_gone_waits_only_briefly_for_a_rebooted_hosts_own_fence),
         T(test_gone_takes_a_rebooted_host_for_a_carrier),
         T(test_gone_takes_one_of_two_dead_hosts_for_a_carrier),
-        T(test_gone_fences_for_a_failed_carried_write_only_after_a_death),
         T(test_gone_forced_line_is_no_evidence),
         T(test_gone_takes_a_list_of_luns),
         T(test_gone_any_waits_unless_the_client_was_heard_since),

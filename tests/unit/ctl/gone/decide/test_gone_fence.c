@@ -131,8 +131,6 @@ test_order_for_a_host_without_a_key_says_so(void **state)
 {
     (void)state;
     knows(0, "key", json_false());
-    assert_false(gone_fence_decide(parsed()).saw_no_key);
-    json_object_set_new(answers[0], "withdraws", json_true());
     assert_true(gone_fence_decide(parsed()).saw_no_key);
     knows(0, "key", json_true());
     assert_step(GONE_ORDER);
@@ -528,18 +526,6 @@ test_incomplete_report_is_refused(void **state)
     free(r);
 }
 
-static void
-test_completed_abort_of_the_key_spares_a_carrier(void **state)
-{
-    (void)state;
-    v.targets[0] = (struct gone_target){
-        .cause = GONE_STUCK, .carrier = true, .seen_s = 3, .epoch = 7};
-    knows(1, "aborted", json_integer(6));
-    assert_step(GONE_ORDER);
-    knows(1, "aborted", json_integer(7));
-    assert_step(GONE_COVERED);
-}
-
 int
 main(void)
 {
@@ -577,7 +563,6 @@ main(void)
         T(test_lun_that_is_never_reserved_waits_for_no_fence),
         T(test_nvme_target_without_fences_needs_the_quiesce_time),
         T(test_incomplete_report_is_refused),
-        T(test_completed_abort_of_the_key_spares_a_carrier),
     };
 
     cmocka_set_message_output(CM_OUTPUT_TAP);
