@@ -339,11 +339,6 @@ find_share(struct conn *c, struct export_name *name, struct share **share,
     if (!config_lun_has(share_config(*share), c->peer))
         return deny(why, NBD_REP_ERR_POLICY,
                     "your host is not a member of this LUN");
-    if (export_name_is_outdated(name)) {
-        deny(why, NBD_REP_ERR_POLICY, "your host " EXPORT_OUTDATED_TEXT);
-        why->cause = EXPORT_OUTDATED;
-        return -EACCES;
-    }
     return 0;
 }
 

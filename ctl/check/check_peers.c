@@ -19,7 +19,6 @@
 #include "ctl/system/text.h"
 #include "health/judge/fields.h"
 
-#define OLDEST_PEER    "0.6.0"
 #define UPGRADE_ADVICE "Upgrade that host, and restart its services."
 
 #define CONNECT_MS 5000
@@ -157,8 +156,8 @@ judge_link(struct check *k, struct question *one, const struct check_lun *l)
                   host);
     else if (export_info_is_outdated(&info))
         check_add(k, CHECK_UNSAVED, name, UPGRADE_ADVICE,
-                  "The proxy of peer %s runs a release before " OLDEST_PEER
-                  ", and is not used.",
+                  "The proxy of peer %s runs a release "
+                  "before " EXPORT_OLDEST_VERSION ", and is not used.",
                   host);
     else if (l->id[0] && strcmp(info.id, l->id) != 0)
         check_add(k, CHECK_UNSAVED, name,
@@ -241,11 +240,10 @@ judge_clock(struct check *k, const char *host, const json_t *status)
                   "cluster.");
         return;
     }
-    /* Not every such release shows on the proxy's port. */
-    if (strverscmp(field_text(status, "version"), OLDEST_PEER) < 0)
+    if (strverscmp(field_text(status, "version"), EXPORT_OLDEST_VERSION) < 0)
         check_add(k, CHECK_UNSAVED, host, UPGRADE_ADVICE,
                   "The peer runs version %s. This release works only "
-                  "with " OLDEST_PEER " and later.",
+                  "with " EXPORT_OLDEST_VERSION " and later.",
                   field_text(status, "version"));
     else if (!field_is(status, "version", DETOUR_VERSION))
         check_named(k, "mixed-versions", CHECK_WARNING, host,

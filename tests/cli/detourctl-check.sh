@@ -417,7 +417,7 @@ http.server.HTTPServer((sys.argv[1], int(sys.argv[2])), Clock).serve_forever()
 ' "$(address b net1)" "$HEALTH_PORT" "$1"
     eventually curl -s -o "$LAB_DIR/out" "http://$(address b net1):$HEALTH_PORT/"
 }
-for row in 0.5.0:problem 0.5.0+g1234abc:problem 0.6.0:warning 0.10.0:warning; do
+for row in 0.0.9:problem 0.0.9+g1234abc:problem 0.7.0:warning 0.10.0:warning; do
     clock "${row%:*}"
     look
     is "a peer with ${row%:*}" "$(sed -n "s/: b: The peer runs version.*//p" <<<"$said")" "${row#*:}"

@@ -207,11 +207,6 @@ check "the same LUN for a member" grep -q granted <(peer b go private)
 peer_is "the old way to be refused" closed c export-name private
 go_refused "a name with rubbish" "invalid: " "disk?frobnicate=1"
 go_refused "a client without generation" "invalid: \[refused=early\] client needs a generation" "disk?client=vm"
-go_refused "the session of a plugin that is too old" \
-    "policy: \[outdated\] your host runs a release before 0.6.0" "disk?client=vm&generation=1"
-check "and its heartbeat" grep -q 'policy: .outdated. your host runs' \
-    <(peer b go "disk?client=vm&pad=000" 6)
-check "but not the heartbeat of 0.6.0" grep -q granted <(peer b go "disk?client=vm&pad=001" 6)
 go_refused "a generation without client" "invalid: \[refused=early\] generation and fence need a client" "disk?generation=1"
 go_refused "a fence without client" "invalid: \[refused=early\] generation and fence need a client" "disk?fence=c"
 go_refused "a fence of this very host" "the proxy's own host" \

@@ -77,7 +77,7 @@ def describe(export: str, question: dict[str, str]) -> bytes:
         return reply(OPT_INFO, REP_UNKNOWN, b"no such LUN")
     size = 512 if export == args.shrink else 2**20
     wwid = b"naa.2" if export == args.other_lun else b"naa.1"
-    text = b"detour 1 id=%s state=serving load=0 sessions=0 flush=native" % wwid
+    text = b"detour 1 id=%s state=serving load=0 sessions=0 flush=native release=7" % wwid
     if question.get("ask") in ("writes", "fenced", "fence"):
         text = json.dumps(answer(export, question), separators=(",", ":")).encode()
     return (

@@ -26,6 +26,7 @@ name_export(const struct peers *p, const struct peers_request *rq,
     *name = (struct export_name){.generation = rq->generation,
                                  .conflicts = true,
                                  .waits = true,
+                                 .release = EXPORT_RELEASE,
                                  .cache = rq->cache};
     snprintf(name->lun, sizeof name->lun, "%s", p->lun->name);
     snprintf(name->client, sizeof name->client,
@@ -138,7 +139,6 @@ find_ready(struct session *s)
             continue;
         link_get_status(k, &st);
         found = !peers_link_problem(peer, &st, &s->want, &info, clock_ms());
-        s->name.release = info.release ? EXPORT_RELEASE : 0;
         if (found)
             break;
     }

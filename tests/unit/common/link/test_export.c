@@ -280,15 +280,13 @@ test_export_info_survives_a_round_trip(void **state)
     strcpy(i.state, "serving");
     assert_int_equal(export_info_format(&i, buf, sizeof(buf)), 0);
     assert_string_equal(buf, "detour 1 id=naa.6001%20x state=serving "
-                             "load=18446744073709551615 sessions=3"
-                             " conflicts=1 waits=1 evidence=1");
+                             "load=18446744073709551615 sessions=3");
     assert_int_equal(export_info_parse(buf, &back), 0);
     assert_memory_equal(&i, &back, sizeof(i));
     i.slow = i.fenced = true;
     i.release = EXPORT_RELEASE;
     assert_int_equal(export_info_format(&i, buf, sizeof(buf)), 0);
-    assert_non_null(strstr(
-        buf, " slow=1 conflicts=1 waits=1 evidence=1 fenced=1 release=7"));
+    assert_non_null(strstr(buf, " slow=1 fenced=1 release=8"));
     assert_int_equal(export_info_parse(buf, &back), 0);
     assert_memory_equal(&i, &back, sizeof(i));
 }
@@ -306,8 +304,7 @@ test_export_info_tells_whole_keys_or_none(void **state)
 
     (void)state;
     assert_int_equal(export_info_format(&i, buf, sizeof(buf)), 0);
-    assert_string_equal(buf, "detour 1 load=0 sessions=0 conflicts=1 waits=1 "
-                             "evidence=1 key=de70001002abcdef "
+    assert_string_equal(buf, "detour 1 load=0 sessions=0 key=de70001002abcdef "
                              "held=65536 yours=de70001001000001");
     assert_int_equal(export_info_parse(buf, &back), 0);
     assert_memory_equal(&i, &back, sizeof(i));
@@ -361,36 +358,6 @@ test_export_cause_does_not_depend_on_the_text(void **state)
     }
     assert_int_equal(export_refusal_parse("[future=1] d: not registered").cause,
                      EXPORT_REFUSES);
-}
-
-static void
-test_export_outdated_plugins_are_told_from_other_clients(void **state)
-{
-    static const struct {
-        const char *name;
-        bool outdated;
-    } cases[] = {
-        {"d?client=vm&generation=1&id=x", true},
-        {"d?client=vm&generation=1&conflicts=1", true},
-        {"d?client=vm&pad=000", true},
-        {"d?client=vm&pad=001", false},
-        {"d?client=vm&pad=002", false},
-        {"d?client=vm&pad=012", false},
-        {"d?client=vm&generation=1&conflicts=1&waits=1", false},
-        {"d?client=vm&generation=1&waits=1&release=8", false},
-        {"d?pad=000", false}, /* detourctl check */
-        {"d", false},
-    };
-    struct export_name e;
-    char err[200];
-
-    (void)state;
-    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        assert_int_equal(export_name_parse(cases[i].name, strlen(cases[i].name),
-                                           &e, err, sizeof err),
-                         0);
-        assert_int_equal(export_name_is_outdated(&e), cases[i].outdated);
-    }
 }
 
 /* QEMU refuses an export of another one, and libnbd believes no size then. */
@@ -461,11 +428,10 @@ test_export_info_needs_room(void **state)
 
     (void)state;
     memset(buf, '!', sizeof(buf));
-    assert_int_equal(export_info_format(&i, buf, 57), -ENAMETOOLONG);
-    assert_int_equal(buf[57], '!');
-    assert_int_equal(export_info_format(&i, buf, 58), 0);
-    assert_string_equal(
-        buf, "detour 1 load=1 sessions=0 conflicts=1 waits=1 evidence=1");
+    assert_int_equal(export_info_format(&i, buf, 26), -ENAMETOOLONG);
+    assert_int_equal(buf[26], '!');
+    assert_int_equal(export_info_format(&i, buf, 27), 0);
+    assert_string_equal(buf, "detour 1 load=1 sessions=0");
     assert_int_equal(export_info_format(&i, buf, 0), -ENAMETOOLONG);
 }
 
@@ -491,8 +457,6 @@ main(void)
         cmocka_unit_test(test_export_newest_generation_is_read_from_a_refusal),
         cmocka_unit_test(test_export_cause_does_not_depend_on_the_text),
         cmocka_unit_test(test_export_preferred_size_is_a_power_of_two),
-        cmocka_unit_test(
-            test_export_outdated_plugins_are_told_from_other_clients),
         cmocka_unit_test(test_export_info_passes_over_unknown_words),
         cmocka_unit_test(test_export_info_of_others_is_refused),
         cmocka_unit_test(test_export_info_needs_room),

@@ -238,9 +238,8 @@ parked(void)
                              .size = GIB,
                              .block_min = 512};
 
-    snprintf(
-        st.description, sizeof st.description,
-        "detour 1 id=naa.6001 state=serving load=0 sessions=0 flush=native");
+    snprintf(st.description, sizeof st.description,
+             "detour 1 id=naa.6001 state=serving load=0 sessions=0 release=7");
     return st;
 }
 

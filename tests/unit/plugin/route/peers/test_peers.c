@@ -169,9 +169,8 @@ test_peers_another_lun_is_not_ready(void **state)
     t.says[1].size = GIB / 2;
     assert_false(is_ready(0));
     t.says[1] = parked();
-    snprintf(
-        t.says[1].description, sizeof t.says[1].description,
-        "detour 1 flush=native id=naa.6002 state=serving load=0 sessions=0");
+    snprintf(t.says[1].description, sizeof t.says[1].description,
+             "detour 1 release=7 id=naa.6002 state=serving load=0 sessions=0");
     assert_false(is_ready(0));
 }
 
@@ -214,7 +213,7 @@ static bool
 is_ready_with(const char *words)
 {
     snprintf(t.says[1].description, sizeof t.says[1].description,
-             "detour 1 flush=native id=naa.6001 %s", words);
+             "detour 1 release=7 id=naa.6001 %s", words);
     peers_tend(peers, &want, 0);
     return is_ready(0);
 }
@@ -247,7 +246,7 @@ test_peers_outdated_proxy_is_not_ready(void **state)
     const json_t *b;
 
     (void)state;
-    strcpy(t.says[1].description, "detour 1 id=naa.6001 waits=1 evidence=1");
+    strcpy(t.says[1].description, "detour 1 id=naa.6001 tests=1 flush=native");
     peers_tend(peers, &want, 0);
     assert_false(is_ready(0));
     report = peers_report(peers, &want);
@@ -255,13 +254,10 @@ test_peers_outdated_proxy_is_not_ready(void **state)
     assert_string_equal(json_string_value(json_object_get(b, "cause")),
                         "outdated");
     assert_string_equal(json_string_value(json_object_get(b, "reason")),
-                        "runs a release before 0.6.0: upgrade it");
+                        "runs a release before 0.7.0: upgrade it");
     strcpy(t.says[1].description, "detour 1 id=naa.6001 release=7");
     assert_true(is_ready(0));
-    assert_true(is_ready_with("")); /* 0.6.0 */
-    /* 0.6.0 on a multipath device whose disks it has not read yet */
-    strcpy(t.says[1].description,
-           "detour 1 id=naa.6001 waits=1 evidence=1 tests=1");
+    strcpy(t.says[1].description, "detour 1 id=naa.6001 release=99");
     assert_true(is_ready(0));
 }
 
@@ -275,7 +271,7 @@ test_peers_other_numbers_get_no_go(void **state)
     (void)state;
     assert_true(is_ready_with("cluster=0 me=3 you=1"));
     strcpy(t.says[1].description,
-           "detour 1 flush=native id=naa.6001 cluster=0 me=2 you=1");
+           "detour 1 release=7 id=naa.6001 cluster=0 me=2 you=1");
     s = peers_ask(peers, &rq);
     assert_int_equal(session_answer(s, why, sizeof why), -EAGAIN);
     assert_int_equal(t.gos, 0);
@@ -303,7 +299,7 @@ tell_keys(const char *key, const char *yours)
 {
     t.says[1].info_ms = clock_ms();
     snprintf(t.says[1].description, sizeof t.says[1].description,
-             "detour 1 flush=native id=naa.6001 state=serving load=0 "
+             "detour 1 release=7 id=naa.6001 state=serving load=0 "
              "sessions=0 key=%s "
              "held=9999999999 yours=%s",
              key, yours);
@@ -388,7 +384,7 @@ test_peers_refusal_does_not_make_an_old_report_look_new(void **state)
         t.says[i].info_ms = 100;
         t.says[i].rtt_us = 30000;
         snprintf(t.says[i].description, sizeof t.says[i].description,
-                 "detour 1 flush=native id=naa.6001 lag=700");
+                 "detour 1 release=7 id=naa.6001 lag=700");
     }
     peers_tend(peers, &want, 0);
     t.refuses_at = two[1];

@@ -36,25 +36,11 @@ test_peers_session_takes_its_connections(void **state)
     assert_int_equal(t.gos, 2);
     /* the first GO has fenced; the second need not */
     assert_string_equal(t.go_name, "vm?client=main&generation=7&id=naa.6001"
-                                   "&conflicts=1&waits=1");
+                                   "&conflicts=1&waits=1&release=8");
     peers_tend(peers, &want, 0);
     assert_int_equal(t.links[1], 4); /* two serve, two stand by */
     session_close(s);
     assert_int_equal(t.links[1], 2);
-}
-
-/* 0.6.0 refuses a name that has it. */
-static void
-test_peers_release_is_sent_to_a_proxy_that_announces_one(void **state)
-{
-    struct session *s;
-
-    (void)state;
-    strcat(t.says[1].description, " release=8");
-    peers_tend(peers, &want, 0);
-    assert_int_equal(open_first(&s), 0);
-    assert_non_null(strstr(t.go_name, "&release=7"));
-    session_close(s);
 }
 
 static void
@@ -432,7 +418,6 @@ main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_peers_a_larger_lun_is_ready_and_opened),
         TEST(test_peers_session_takes_its_connections),
-        TEST(test_peers_release_is_sent_to_a_proxy_that_announces_one),
         TEST(test_peers_without_a_connection_nobody_is_asked),
         TEST(test_peers_session_serves_before_all_have_joined),
         TEST(test_peers_session_closes_with_those_that_join),
