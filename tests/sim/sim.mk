@@ -28,6 +28,10 @@ ifdef SIMULATED
 SIM_OBJ := $(call obj,$(call src,tests/sim))
 
 $(SIM_OBJ): COMPILE += $(if $(SANITIZE),,-O2)
+# These take a hundredth of a run's time, and compile twice as fast without optimisation.
+# The ordinary build reports their warnings.
+SIM_COLD := ctl health common/config common/control common/helper lun/helper plugin/ublk plugin/vhost
+$(foreach d,$(SIM_COLD),$(BUILD)/$(d)/%.o): COMPILE += $(if $(SANITIZE),,-O0 -w)
 # net/tls.c has no directory of certificates, and net/libnbd.c needs none.
 $(BUILD)/common/link/query.o: COMPILE += -fno-sanitize=nonnull-attribute
 
