@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick
+# tier: deploy
+# subject: tests/blockcheck tests/tools/blockcheck.c tests/tools/liar.c
 # blockcheck against a server that lies: each lie is found, honesty passes.
 #
 # Needs $BUILD with tests/tools/blockcheck and liar.so, and nbdkit.

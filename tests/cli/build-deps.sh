@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick
+# tier: deploy
+# subject: Makefile deploy/compiler deploy/install-deps deploy/unpack-gcc
 # make on a host that is to run detour asks for nothing that only tests need.
 set -u
 

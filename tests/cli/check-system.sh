@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick; needs: root namespaces multipath lvm
+# tier: faults; needs: root namespaces multipath lvm
 # detourctl check on the host's other software: multipath and LVM as their own
 # tools read them, what bypasses detour, and Proxmox VE.
 set -u

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick; needs: root namespaces multipath
+# tier: faults; needs: root namespaces multipath
 # detourctl check: nothing on a good host, and each planted mistake is found.
 #
 # The good host is real: two proxies on loopback that share a LUN, a

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick; needs: idle
+# tier: faults; needs: idle
 # Seven peers send answers with long texts or many elements.  detour-health keeps
 # serving its pages, within the memory of its unit.  Its plugin must send 4 MB within
 # the 1 s that detour-health waits, so the machine must be idle.

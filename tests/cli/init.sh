@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick; needs: root namespaces multipath lvm
+# tier: faults; needs: root namespaces multipath lvm
 # detourctl init on a made-up host, judged by the real multipath and lvm.
 set -u
 

@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick
+# tier: deploy
+# subject: Makefile deploy debian docs
 # What make builds is of one version and with the flags that it was told; what
 # make install puts somewhere make uninstall takes away.
 set -u

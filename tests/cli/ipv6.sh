@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick; needs: namespaces
+# tier: faults; needs: namespaces
 # The hosts reach one another over IPv6.
 #
 # Goal: proxies listen on IPv6 addresses, also on one that the host does not

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick
+# tier: faults
 # One judge: for each state of a host /health, the page and `detourctl check` say
 # the same, `detourctl status` tells whether all works now, and
 # `detour-proxy --check` what the files are like.

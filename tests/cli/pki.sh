@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick
+# tier: deploy
+# subject: deploy/detour-pki
 # Goal: detour-pki makes certificates that both OpenSSL and GnuTLS take for
 # what they are meant for and for nothing else, and never destroys a key.
 set -u

@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick; needs: namespaces python3 curl
+# tier: deploy; needs: namespaces python3 curl
+# subject: tests/demo tests/cli/play-terminal.py tests/lib ctl health
 # make play on a terminal, as a user without root.  Each way to end it leaves nothing behind.
 set -u
 

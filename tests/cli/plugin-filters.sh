@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick; needs: sfdisk qemu-io
+# tier: faults; needs: sfdisk qemu-io
 # nbdkit's filters on the plugin, and the unaligned requests that they send.
 
 # shellcheck source=tests/lib/lab.sh

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick
+# tier: faults
 # socket=PATH offers what nbdkit's socket offers, with bounded memory, and is
 # refused where it would bypass something.
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick; needs: namespaces
+# tier: faults; needs: namespaces
 # detourctl prove: a good array passes, and each lie is found by the rule that it
 # breaks.  All arrays are tried at once.
 set -u

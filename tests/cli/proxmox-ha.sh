@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick; needs: root namespaces
+# tier: deploy; needs: root namespaces
+# subject: deploy/proxmox tests/lib/proxmox
 # Evacuation, and the shutdown of a node that is the others' route.  Proxmox VE and
 # detourctl are stand-ins, and the test moves the clock.
 # shellcheck disable=SC2016 # for Perl and the stand-ins

@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick; needs: root namespaces
+# tier: deploy; needs: root namespaces
+# subject: deploy/proxmox deploy/examples/is-off debian/detour-proxmox.prerm tests/lib/proxmox
 # The package detour-proxmox against stand-ins for Proxmox VE: the storage plugin
 # in taint mode, and the conversion of a cluster.  Also the example is-off.
 set -u

@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick; needs: git
+# tier: deploy; needs: git
+# subject: tests .ci/check
 # make release-check omits no script, repeats no pass, and forgets no failure.
 set -u
 

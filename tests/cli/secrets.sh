@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick
+# tier: faults
 # A secret that is pasted into detour.conf appears in no answer over HTTP, log line,
 # mail or report.  test_config_secrets.c tries more forms on the parser alone.
 set -u

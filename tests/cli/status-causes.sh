@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick
+# tier: faults
 # A host with 40 LUNs and made-up processes: status, check and /status report
 # each cause once, in natural order.
 set -u
