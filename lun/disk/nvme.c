@@ -39,6 +39,29 @@ is_controller(const char *name)
            name[4 + strspn(name + 4, "0123456789")] == '\0';
 }
 
+struct controller_names {
+    char (*names)[SYSFS_NAME_MAX];
+    size_t max, n;
+};
+
+static void
+take_name(const char *entry, void *opaque)
+{
+    struct controller_names *c = opaque;
+
+    if (is_controller(entry) && c->n++ < c->max)
+        strcpy(c->names[c->n - 1], entry);
+}
+
+size_t
+nvme_controllers(const char *name, char names[][SYSFS_NAME_MAX], size_t max)
+{
+    struct controller_names c = {.names = names, .max = max};
+
+    sysfs_each(name, "device", take_name, &c);
+    return c.n;
+}
+
 /* Is path one of head?  "nvme0c1n12" of "nvme0n12" */
 static bool
 is_path_of(const char *path, const char *head)

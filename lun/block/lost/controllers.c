@@ -121,7 +121,7 @@ add(struct controllers *c, const char *disk, const char *folder,
 static void
 add_disk(struct controllers *c, const char *disk)
 {
-    struct nvme_path paths[LUN_PATH_MAX];
+    char names[LUN_PATH_MAX][SYSFS_NAME_MAX];
     char text[SYSFS_NAME_MAX + 8];
 
     if (!nvme_is_head(disk)) {
@@ -130,11 +130,11 @@ add_disk(struct controllers *c, const char *disk)
         add(c, disk, "device", text);
         return;
     }
-    size_t n = MIN(nvme_paths(disk, paths, LUN_PATH_MAX), LUN_PATH_MAX);
+    size_t n = MIN(nvme_controllers(disk, names, LUN_PATH_MAX), LUN_PATH_MAX);
 
     for (size_t i = 0; i < n; i++) {
-        snprintf(text, sizeof text, "device/%s", paths[i].controller);
-        add(c, disk, text, paths[i].controller);
+        snprintf(text, sizeof text, "device/%.*s", SYSFS_NAME_MAX, names[i]);
+        add(c, disk, text, names[i]);
     }
 }
 

@@ -40,8 +40,8 @@ bool controllers_look(struct controllers *c);
  * since.  Clears c->listed if the controllers may have changed. */
 bool controllers_take_events(struct controllers *c);
 
-/* controllers_list - find the fabrics controllers of these disks.  Sets c->listed
- * unless sysfs fails.
+/* controllers_list - find the fabrics controllers of these disks' subsystems, also
+ * those that have no path to the disk yet.  Sets c->listed unless sysfs fails.
  *
  * returns: whether one has gone, or has been lost since it was added
  */

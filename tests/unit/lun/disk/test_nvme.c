@@ -135,6 +135,20 @@ test_controller_given_up_takes_its_path_along(void **state)
     assert_int_equal(nvme_paths("nvme0n12", NULL, 0), 1);
 }
 
+static void
+test_controller_without_a_path_is_listed(void **state)
+{
+    char names[2][SYSFS_NAME_MAX] = {};
+
+    (void)state;
+    put_subsystem();
+    fake_sysfs_put("class/block/nvme0n12/device/nvme3/state", "live");
+    assert_int_equal(nvme_paths("nvme0n12", nullptr, 0), 2);
+    assert_int_equal(nvme_controllers("nvme0n12", names, 1), 3);
+    assert_int_equal(strlen(names[0]), strlen("nvme3"));
+    assert_string_equal(names[1], "");
+}
+
 /* They stand in the same folders as controllers and paths. */
 static void
 test_many_namespaces_hide_no_path(void **state)
@@ -204,6 +218,7 @@ main(void)
         TEST(test_states_without_io_are_not_usable),
         TEST(test_without_ana_the_controller_decides),
         TEST(test_controller_given_up_takes_its_path_along),
+        TEST(test_controller_without_a_path_is_listed),
         TEST(test_many_namespaces_hide_no_path),
         TEST(test_paths_that_do_not_fit_are_counted),
         TEST(test_other_devices_are_no_heads),
