@@ -38,6 +38,7 @@ static const char *const names[RULE_COUNT] = {
     [RULE_LEFT_BEHIND] = "left-behind",
     [RULE_LOST_PATH] = "lost-path",
     [RULE_FC_LOGIN] = "fc-login",
+    [RULE_TGT_LOGIN] = "tgt-login",
     [RULE_UNRESERVED] = "unreserved",
     [RULE_PEER_ABORT] = "peer-abort",
     [RULE_DEVICE_LOCKS] = "device-locks",

@@ -83,6 +83,8 @@ enum rule {
     RULE_LOST_PATH,
     /* "fc-login": the return of a Fibre Channel path is no such evidence */
     RULE_FC_LOGIN,
+    /* "tgt-login": nor is a new login on tgt */
+    RULE_TGT_LOGIN,
     /* "unreserved": without a reservation, a write that Linux has failed is not
      * sent through a peer */
     RULE_UNRESERVED,

@@ -219,8 +219,8 @@ device_has_no_disks(const struct device *d)
     return has_no_disks(d, d->name);
 }
 
-static struct lun_array
-read_names(const char *name)
+struct lun_array
+device_read_names(const char *name)
 {
     char below[1][SYSFS_NAME_MAX];
     const char *disk = sysfs_disks(name, below, 1) > 0 ? below[0] : name;
@@ -250,7 +250,7 @@ read_disk_facts(struct device *d)
     if (f->no_disks)
         return false;
     if (!f->array.vendor[0])
-        f->array = read_names(disk);
+        f->array = device_read_names(disk);
     t.optimal = read_size(disk, "queue/optimal_io_size");
     t.discard = read_size(disk, "queue/discard_granularity");
     t.minimum = read_size(disk, "queue/minimum_io_size");
@@ -477,7 +477,7 @@ size_t
 device_count_paths(const struct device *d)
 {
     return d->multipath ? sysfs_slaves(d->name, NULL, 0)
-           : d->nvme    ? nvme_paths(d->name, NULL, 0)
+           : d->nvme    ? nvme_controllers(d->name, NULL, 0)
                         : 0;
 }
 

@@ -88,6 +88,10 @@ void device_put(struct device *d);
  */
 int device_refresh(struct device *d, const char *path, bool *grown);
 
+/* device_read_names - of the array behind a kernel device, such as "sda" or "dm-0".
+ * Reads sysfs only. */
+struct lun_array device_read_names(const char *name);
+
 /* device_read_facts - bring d->facts up to date.  The kernel changes them
  * at a rescan, and when disks join a map.  Reads sysfs only.
  *
@@ -124,7 +128,7 @@ uint64_t device_pad(const struct device *d, char *data, uint64_t offset,
                     uint64_t count, uint64_t done);
 
 /* device_count_paths - how many paths the kernel has below it; 0: none of its
- * own.  Reads sysfs only. */
+ * own.  On NVMe, each controller of the subsystem counts.  Reads sysfs only. */
 size_t device_count_paths(const struct device *d);
 
 #endif

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/rules.h"
 #include "lun/disk/kept.h"
 
 #define VENDOR_AT 8
@@ -117,6 +118,12 @@ quirk_is_tgt(const struct lun_array *names)
 {
     return strcmp(names->vendor, "IET") == 0 &&
            strcmp(names->product, "VIRTUAL-DISK") == 0;
+}
+
+bool
+quirk_keeps_sessions(const struct lun_array *names)
+{
+    return quirk_is_tgt(names) && rule_kept(RULE_TGT_LOGIN);
 }
 
 bool

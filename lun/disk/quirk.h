@@ -136,6 +136,15 @@ enum quirk_aborts quirk_aborts(const struct lun_array *names,
  */
 bool quirk_is_scst(const char *vendor);
 
+/* quirk_keeps_sessions - can the commands of a lost session outlive a new login?
+ *
+ * tgt accepts the login while its disk still has such a write.  A key belongs to
+ * one session there, so only a path that still has its key has kept its session.
+ *
+ * source:  tests/fault/stale/ghost-tgt-login.sh shows it on tgt 1.0.85
+ */
+bool quirk_keeps_sessions(const struct lun_array *names);
+
 /* quirk_plain_only - do reservations guard plain WRITEs only?
  *
  * With LUN_FENCE_PR such a target gets no UNMAP and no WRITE SAME, since those

@@ -4,7 +4,8 @@
  * A transport blocks a disk when its connection ends, and fails its commands after
  * fast_io_fail_tmo.  dm-multipath then repeats them on another disk.  An iSCSI disk
  * runs again only after a login, which ends the old commands (RFC 7143, 6.3.5).  A
- * Fibre Channel port can return with its old login (lpfc_disc_set_adisc()).
+ * Fibre Channel port can return with its old login (lpfc_disc_set_adisc()), and tgt
+ * keeps the old session beside the new one (quirk_keeps_sessions).
  *
  * Pure functions.  Times are those of clock_real_ms. */
 #ifndef DETOUR_LUN_BLOCK_LOST_DISKS_H
@@ -27,7 +28,7 @@ struct lost_disk {
     /* as sampled */
     char name[SYSFS_NAME_MAX];
     enum lost_state state;
-    bool keeps_login; /* it can return without a login */
+    bool keeps_login; /* its old commands can outlive its return */
     bool hasty;       /* it does not stay blocked: fast_io_fail_tmo is 0 */
     uint64_t errors;  /* ioerr_cnt; only with keeps_login */
 

@@ -14,6 +14,7 @@
 #include "lun/block/lost/quiesce.h"
 #include "lun/disk/nvme.h"
 #include "lun/disk/ports.h"
+#include "lun/disk/quirk.h"
 #include "lun/keys/boot_mark.h"
 #include "lun/keys/notice.h"
 
@@ -96,10 +97,12 @@ state_of(const char *disk)
 static void
 sample_disk(struct lost_disk *d, const char *name)
 {
+    const struct lun_array array = device_read_names(name);
     char errors[32] = "";
 
     strcpy(d->name, name);
-    d->keeps_login = ports_keep_login(name) && rule_kept(RULE_FC_LOGIN);
+    d->keeps_login = (ports_keep_login(name) && rule_kept(RULE_FC_LOGIN)) ||
+                     quirk_keeps_sessions(&array);
     if (d->keeps_login)
         sysfs_read(name, "device/ioerr_cnt", errors, sizeof errors);
     d->errors = strtoull(errors, nullptr, 16);

@@ -6,7 +6,9 @@
  * these findings end the doubt:
  *
  * - Each path that had the key is logged in.  A Fibre Channel path that may have the
- *   write can return with its old login, so it does not count.
+ *   write can return with its old login, so it does not count.  Nor does a login on
+ *   an array that keeps the old session.
+ * - Each registration of the key belongs to a path that is logged in.
  * - A peer has completed a fence of this host.
  * - Our abort of the key has ended with GOOD.
  * - A LUN RESET has completed that began after the key was gone.
@@ -44,6 +46,8 @@ bool
 key_paths_are_logged_in(const struct key_machine *m, const struct key_step *s,
                         uint64_t key)
 {
+    if (s->r->keeps_sessions)
+        return false;
     if (s->r->nvme || !key)
         return all_disks_are_logged_in(m);
     return ledger_has_paths_of(&m->ledger, key) &&
@@ -88,8 +92,8 @@ key_misses_a_path(const struct key_machine *m, const struct key_step *s,
         const struct key_path *p = &m->table.paths[i];
 
         removed &= ~path_bit(p->name);
-        if (!p->logged_in && (disks & path_bit(p->name)) &&
-            !has_had_key(m, p, key))
+        if ((!p->logged_in || s->r->keeps_sessions) &&
+            (disks & path_bit(p->name)) && !has_had_key(m, p, key))
             return true;
     }
     return removed != 0;

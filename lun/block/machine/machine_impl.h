@@ -40,7 +40,8 @@ void key_replace_by(struct key_machine *m, enum key_kind kind, uint64_t old);
 
 /* Evidence about the writes of key, all of which Linux has returned.
  *
- * key_paths_are_logged_in - is that so for each path that has had key?
+ * key_paths_are_logged_in - is that so for each path that has had key?  Never on an
+ *     array that keeps old sessions.
  * key_is_whole - if key is listed, does each path that may hold them still have it? */
 bool key_paths_are_logged_in(const struct key_machine *m,
                              const struct key_step *s, uint64_t key);

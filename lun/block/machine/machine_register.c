@@ -160,7 +160,7 @@ logins_suffice(const struct key_machine *m, const struct key_step *s)
 {
     const struct key_listing *l = &m->listing;
 
-    return !(m->debt.causes & KEY_OWES_CRASH) && !s->r->keeps_sessions &&
+    return !(m->debt.causes & KEY_OWES_CRASH) &&
            key_paths_are_logged_in(m, s, l->key) && l->with_key == l->total &&
            l->total <= m->ledger.paths.n;
 }

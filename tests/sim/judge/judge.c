@@ -87,7 +87,7 @@ unrest_of_paths(struct host *h, unsigned lun)
             return "a path is down";
         if (site.fence == FENCE_PR &&
             ((!reservations[lun].type && !site.reserve) ||
-             (!keys_of(p, lun) &&
+             (!keys_of(p, lun) && !keys_were_left_behind(p, lun) &&
               !(judge_last(h, lun, KEY_REFUSED) && allow(ALLOW_REFUSED_KEY)))))
             return "a key or the reservation is missing";
     }

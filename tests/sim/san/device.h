@@ -69,9 +69,11 @@ void sysfs_list(const char *path, struct listing *l);
 int dm_ioctl(struct file *control, unsigned long request, void *arg);
 int passthrough_ioctl(struct node d, unsigned long request, void *arg);
 
-#define INQUIRY_OF(vendor) "\0\0\6\2\37\0\0\0" vendor "ARRAY           0001"
+#define INQUIRY_OF(names) "\0\0\6\2\37\0\0\0" names "0001"
 #define INQUIRY_DATA                                                           \
-    (site_is_scst() ? INQUIRY_OF("SCST_BIO") : INQUIRY_OF("SIM     "))
+    (site_is_scst()  ? INQUIRY_OF("SCST_BIOARRAY           ")                  \
+     : site_is_tgt() ? INQUIRY_OF("IET     VIRTUAL-DISK    ")                  \
+                     : INQUIRY_OF("SIM     ARRAY           "))
 #define INQUIRY_SIZE 36
 
 /* uevent_send - tell the processes of the path's host. */

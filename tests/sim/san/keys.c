@@ -28,6 +28,33 @@ keys_of(const struct path *p, unsigned lun)
     return 0;
 }
 
+/* Such a registration has the number of its path plus a multiple of NEXUSES. */
+void
+keys_leave_behind(const struct path *p)
+{
+    uint32_t old = keys_nexus(p) + (p->connection + 1) * NEXUSES;
+
+    EACH_LUN(lun) {
+        struct reserve *r = &reservations[lun];
+
+        for (struct reserve_entry *e = r->entries; e < r->entries + r->n; e++)
+            if (e->who == keys_nexus(p))
+                e->who = old;
+        if (r->holder == keys_nexus(p))
+            r->holder = old;
+    }
+}
+
+bool
+keys_were_left_behind(const struct path *p, unsigned lun)
+{
+    for (size_t i = 0; i < reservations[lun].n; i++)
+        if (reservations[lun].entries[i].who > NEXUSES &&
+            reservations[lun].entries[i].who % NEXUSES == keys_nexus(p))
+            return true;
+    return false;
+}
+
 enum outcome
 keys_take_attention(const struct path *p, unsigned lun)
 {
@@ -92,10 +119,12 @@ change(const struct task *t, bool *preempted)
         return answer.status == STATUS_CONFLICT ? CONFLICT : INVALID_PARAMETER;
     for (const struct reserve_news *n = answer.news; n < answer.news + answer.n;
          n++) {
+        victims |= n->preempted ? BIT((n->who % NEXUSES - 1) / PATHS_MAX) : 0;
+        if (n->who >= NEXUSES)
+            continue;
         attentions[lun][n->who] =
             attentions[lun][n->who] ?: ATTENTION | n->code;
         preempted[n->who] |= n->preempted;
-        victims |= n->preempted ? BIT((n->who - 1) / PATHS_MAX) : 0;
     }
     if (o->action == RESERVE_RESERVE)
         reserving_keys[lun] = o->key;
