@@ -28,6 +28,16 @@ is "its generation continues" $((($(status plugin-a-vm route.generation) - 17994
 is "and so does its epoch" $(((10#$(<"$LAB_DIR/a/state/disk.epoch") - 2858811) / 100)) 0
 check "a proxy clears its predecessor's mark of sessions" eventually test ! -e "${mark[0]}"
 
+stop_plugin a
+stop_proxy a
+rm "$LAB_DIR"/a/state/*
+cp "$STORED"/720de84c/iscsi/state/* "$LAB_DIR/a/state"
+start_proxy a
+start_plugin a
+is "a host that crashed with 0.7.0 writes again" "$(vm "$(writes 2 0)") $(on_lun 0)" "ok 2"
+is "its generation continues" $((($(status plugin-a-vm route.generation) - 1799569098) / 100)) 0
+is "and so does its epoch" $(((10#$(<"$LAB_DIR/a/state/disk.epoch") - 2918828) / 100)) 0
+
 stored_partitions
 for release in 7092e02c e087deae; do
     stop_plugin a

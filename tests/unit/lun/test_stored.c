@@ -14,6 +14,7 @@
 
 #include "common/config/config_last.h"
 #include "common/file/incident_file.h"
+#include "common/file/pending.h"
 #include "common/file/shared.h"
 #include "common/file/slots.h"
 #include "common/file/state.h"
@@ -23,6 +24,7 @@
 #include "lun/keys/epoch.h"
 #include "lun/keys/ledger.h"
 #include "lun/keys/reserve_file.h"
+#include "lun/keys/writer_mark.h"
 #include "lun/paths/recorded.h"
 
 #define LUN "disk"
@@ -41,6 +43,8 @@ enum {
     RECORDS = 8, /* the reservation, the WWID and the configuration */
     BOOT_MARKS = 16,
     LEDGER = 32,
+    INCIDENT = 64,
+    SESSION_KEYS = 128, /* its keys are those of key_of_session */
 };
 
 /* The values are copied from the text of the files. */
@@ -51,7 +55,8 @@ static const struct stored {
     uint64_t plugin_keys[KEYS_MAX], proxy_keys[KEYS_MAX];
     uint32_t epoch;
     unsigned has;
-    int wait_ms; /* of its incident; 0: it has none */
+    int wait_ms;    /* of its incident */
+    int ongoing_ms; /* likewise, of the one that the crash interrupted; or 0 */
 } all[] = {
     {.name = "b65dcf5/iscsi",
      .generation = 1799401738,
@@ -105,7 +110,7 @@ static const struct stored {
                      0x151d1e034c4ed133},
      .proxy_keys = {0xde7004d0013e0e9f, 0x151db23e1a717e5f, 0xde7004d0013e0ea0,
                     0x151d1e034c4e3e79},
-     .has = PROVEN | ANSWERED | RECORDS | BOOT_MARKS,
+     .has = PROVEN | ANSWERED | RECORDS | BOOT_MARKS | INCIDENT,
      .wait_ms = 551},
     {.name = "e63a404c/iscsi",
      .generation = 1799401801,
@@ -116,7 +121,7 @@ static const struct stored {
                      0x151d1e034c4e4c4d},
      .proxy_keys = {0xde7004d0013e84ae, 0x151db23e1a71dee5, 0xde7004d0013e84ac,
                     0x151d1e034c4efacc},
-     .has = PROVEN | ANSWERED | RECORDS | BOOT_MARKS,
+     .has = PROVEN | ANSWERED | RECORDS | BOOT_MARKS | INCIDENT,
      .wait_ms = 494},
     {.name = "8cf741fc/iscsi",
      .generation = 1799401819,
@@ -127,7 +132,7 @@ static const struct stored {
                      0x151d1e034c4e59ac},
      .proxy_keys = {0xde7004d0011d5008, 0x151db23e1a71f946, 0xde7004d0011d5009,
                     0x151d1e034c4ea57e},
-     .has = PROVEN | ANSWERED | RECORDS | BOOT_MARKS,
+     .has = PROVEN | ANSWERED | RECORDS | BOOT_MARKS | INCIDENT,
      .wait_ms = 680},
     {.name = "55dcb00f/iscsi",
      .generation = 1799401819,
@@ -138,8 +143,19 @@ static const struct stored {
                      0x151d1e034c4e33d8},
      .proxy_keys = {0xde7004d0010c04e0, 0x151db23e1a7154c9, 0xde7004d0010c04df,
                     0x151d1e034c4e8d96},
-     .has = PROVEN | ANSWERED | RECORDS | BOOT_MARKS,
+     .has = PROVEN | ANSWERED | RECORDS | BOOT_MARKS | INCIDENT,
      .wait_ms = 472},
+    {.name = "720de84c/iscsi",
+     .generation = 1799569098,
+     .epoch = 2918827,
+     .own_key = 0xde7004d001ec89ab,
+     .peer_key = 0xde7004d002ea9839,
+     .plugin_keys = {0xde7004d001ec89aa, 0x151db23e1a71e719, 0xde7004d001ec89ab,
+                     0x151d1e034c4e9a2e},
+     .proxy_keys = {0xde7004d001ec89a8, 0x151db23e1a71d584, 0xde7004d001ec89a9,
+                    0x151d1e034c4e89f7},
+     .has = PROVEN | ANSWERED | RECORDS | BOOT_MARKS | INCIDENT | SESSION_KEYS,
+     .wait_ms = 770},
     {.name = "e087deae/kernel",
      .generation = 1799401784,
      .epoch = 2275845,
@@ -164,6 +180,13 @@ static const struct stored {
      .own_key = 0xde7004d0012fb684,
      .peer_key = 0xde7004d0021377b3,
      .has = KERNEL | RECORDS | BOOT_MARKS | LEDGER},
+    {.name = "720de84c/kernel",
+     .generation = 1799569565,
+     .epoch = 3095950,
+     .own_key = 0xde7004d0012f3d8e,
+     .peer_key = 0xde7004d00204f1b7,
+     .has = KERNEL | RECORDS | BOOT_MARKS | LEDGER | INCIDENT,
+     .ongoing_ms = 17823},
 };
 
 static char statedir[128];
@@ -229,7 +252,9 @@ expect_keys_on_lun(const struct stored *want)
     }
     assert_int_equal(n, 2 * each);
     assert_true(key_unpack(key_newest(keys, n, CLUSTER, HOST_A), &k));
-    assert_int_equal(k.epoch, want->epoch);
+    assert_int_equal(k.epoch, want->has & SESSION_KEYS
+                                  ? key_of_session(want->epoch)
+                                  : want->epoch);
 }
 
 static void
@@ -287,12 +312,12 @@ expect_boot_marks(unsigned has)
 }
 
 static void
-expect_incident(int wait_ms)
+expect_incident(const char *file, bool exists, int wait_ms)
 {
-    json_auto_t *incidents = incident_file_read(path_of(LUN "@vm.incidents"));
+    json_auto_t *incidents = incident_file_read(path_of(file));
     const json_t *first = json_array_get(incidents, 0);
 
-    assert_int_equal(json_array_size(incidents), wait_ms ? 1 : 0);
+    assert_int_equal(json_array_size(incidents), exists ? 1 : 0);
     assert_int_equal(
         json_integer_value(json_object_get(first, "longest_wait_ms")), wait_ms);
 }
@@ -344,7 +369,8 @@ test_directory_is_read_whole(void **state)
     expect_keys_on_lun(want);
     expect_proof(want->has);
     expect_boot_marks(want->has);
-    expect_incident(want->wait_ms);
+    expect_incident(LUN "@vm.incidents", want->has & INCIDENT, want->wait_ms);
+    expect_incident(LUN "@vm.ongoing", want->ongoing_ms > 0, want->ongoing_ms);
     if (want->has & RECORDS)
         expect_records(want->has);
     if (want->has & KERNEL) {
@@ -353,12 +379,40 @@ test_directory_is_read_whole(void **state)
     }
 }
 
+/* An upgrade without a reboot finds the run directory of the old processes. */
+static void
+test_run_directory_shows_the_held_write(void **)
+{
+    const struct lun_options opt = {
+        .name = LUN,
+        .process = "proxy",
+        .rundir = "tests/stored/720de84c/kernel/run",
+        .statedir = "tests/stored/720de84c/kernel/state",
+        .cluster_number = CLUSTER,
+        .host_number = HOST_A};
+    char client[PENDING_NAME_MAX];
+    struct writer_doubt doubt = {};
+    struct ledger g;
+
+    assert_int_equal(ledger_read(&opt, &g), 0);
+    assert_int_equal(writer_marks_collect(&opt, &g, &doubt), 0);
+    assert_true(doubt.any);
+    assert_int_equal(doubt.newest, 0xde7004d0012f3d8e);
+    assert_int_equal(doubt.disks, 0x0040000000001000);
+    assert_int_equal(pending_oldest(opt.rundir, LUN, client), 165664);
+    assert_string_equal(client, "vm");
+}
+
 int
 main(void)
 {
-    struct CMUnitTest tests[sizeof all / sizeof *all];
+    constexpr size_t DIRECTORIES = sizeof all / sizeof *all;
+    struct CMUnitTest tests[] = {
+        [DIRECTORIES] =
+            cmocka_unit_test(test_run_directory_shows_the_held_write),
+    };
 
-    for (size_t i = 0; i < sizeof all / sizeof *all; i++)
+    for (size_t i = 0; i < DIRECTORIES; i++)
         tests[i] =
             (struct CMUnitTest){.name = all[i].name,
                                 .test_func = test_directory_is_read_whole,
