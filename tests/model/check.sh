@@ -209,8 +209,6 @@ small() {
     rules block '' <<<"$COMMON"$'\nLOCK 1\nPREDECESSOR 1\nLATE_PATH 2'
     needs block -DFAILS REOPEN 2
     needs block -DFAILS UNFINISHED 2
-    fails forgets "block: a new plugin reopens an older peer that failed a write" \
-        '-DFAILS -DFORGETS -DBROKEN -DFAULTS=3'
     rules iscsi -DISCSI <<<"$COMMON"$'\nJOIN 3\nGRAVES 1\nAGAIN 2\nEPOCH 2'
     needs iscsi '-DISCSI -DFAILS' UNENDED 2
     first

@@ -462,7 +462,7 @@ end:
     :: atomic { live == WAIT && place == h && nexus[h] == FRESH && fault ->
            faults--; fenced(h) }
 #elif defined FAILS
-    /* An older peer's kernel fails a write that the array still holds. */
+    /* A peer's kernel fails a write that the array still holds. */
     :: atomic { live == LUN && place == h && h != H && fault ->
            faults--; orphan(old[h].lun, cur); failed = failed | bit(h);
            live = GONE }
@@ -570,9 +570,6 @@ inline kill_plugin()
     fi;
     drop_early();
     suspects = disk;
-#ifdef FORGETS /* as the plugin does: README.md */
-    failed = 0;
-#endif
 #ifdef NO_RULE_DISK_SUSPECTS
     suspects = 0;
 #endif

@@ -42,7 +42,7 @@ byte key[2];
 byte key[2] = 2;
 #endif
 #ifdef UPGRADED
-bool old_key = true; /* an ordinary key that 0.6.0 has left on a closed session */
+bool old_key = true; /* an ordinary key of a closed session, from before an upgrade */
 #else
 bool old_key;
 #endif
