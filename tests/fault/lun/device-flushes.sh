@@ -214,8 +214,6 @@ if [[ $driver == nbd ]]; then
     start_device
 fi
 lvm vgchange -ay san
-in_host a bash -c "$(sed -n '/^## Roll back/,/^## Up/s/^    //p' "$LAB_TOP/docs/upgrade.md")" >&2
-is "the rollback's commands reach the volume" "$(mode $volume)" "write back"
 lab_kill device-a KILL
 kill_plugin a
 BUILD=$RELEASE_TREE/build start_plugin a

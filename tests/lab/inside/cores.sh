@@ -82,7 +82,6 @@ for threads in 4 1; do
     measure_quiet threads-$threads
 done
 if [[ -d /lab/release ]]; then
-    echo write back | tee /sys/block/ublkb*/queue/write_cache >/dev/null # as docs/upgrade.md says
     BUILD=/lab/release LAB_UBLK_THREADS='' replace_plugin
     measure release "${LOCAL_JOBS[@]}"
     measure_quiet release
