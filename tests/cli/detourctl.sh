@@ -368,11 +368,11 @@ proxy false serving
 ok "undrain of one LUN" logged proxy '/undrain {"lun": "vm1"}'
 ok "reaches no plugin" logged plugin-vm1-a ''
 
-jq '.version = "0.1.0"' "$dir/plugin-vm1-a/status.json" >"$dir/new"
+jq '.version = "0.0.9"' "$dir/plugin-vm1-a/status.json" >"$dir/new"
 mv "$dir/new" "$dir/plugin-vm1-a/status.json"
 ask status --brief
 ok "status names a plugin that runs old code" \
-    says '^warn: Old code in plugin-vm1-a: it runs version 0.1.0, but'
+    says '^warn: Old code in plugin-vm1-a: it runs version 0.0.9, but'
 ok "and whom the host carries, in its first line" \
     grep -q 'carrying the I/O of h2\.$' <(head -n 1 "$dir/out")
 plugin vm1 a local good

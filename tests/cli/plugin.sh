@@ -58,7 +58,7 @@ check "and leaves no control socket" \
     eventually test ! -e "$LAB_RUN/a/plugin-$LAB_LUN-other.sock"
 stop_plugin a
 
-# as the manual page of 0.2.0 had it
+# nbdkit's own filters in front of the plugin
 filters="--filter=partition --filter=noextents --filter=blocksize"
 printf 'label: gpt\nstart=2048,size=2048\n' | sfdisk -q "$(lun_device 1)"
 # shellcheck disable=SC2086 # words

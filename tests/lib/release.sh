@@ -6,7 +6,7 @@
 #   RELEASE_TREE=DIR   where it is built, or already was
 #   RELEASE_CFLAGS=    optimized as users build it
 
-RELEASE=${RELEASE:-55dcb00f}
+RELEASE=${RELEASE:-720de84c}
 export RELEASE_TREE=${RELEASE_TREE:-$LAB_TOP/build/release-$RELEASE}
 
 # release_needed - before lab_enter: builds it once, or skips the test.

@@ -101,7 +101,7 @@ runs "a preview on bare hosts" --check --diff
 check "it shows detour.conf" grep -q '^+\[lun vmstore\]' "$SAID"
 is "and changes nothing" "$(fingerprint)" "$before"
 refused "a bad value" "number: " -e detour_cluster_number=many
-old=$(root_of admin)/root/detour/build/deb/detour-tools_0.1.0_all.deb
+old=$(root_of admin)/root/detour/build/deb/detour-tools_0.0.9_all.deb
 touch "$old"
 refused "a relative path" 'pki is not an absolute path' -e detour_pki_dir=pki
 check "and two versions of a package" grep -q 'several versions' "$SAID"
@@ -162,7 +162,7 @@ lab_kill vm-h2 TERM
 disk_start h2 second
 refused "or under a vhost-user disk" 'detour-vhost@vm7.service uses this LUN'
 machine h2 systemctl stop detour-vhost@vm7
-# As the upgrade from 0.6.0 leaves it.
+# As the upgrade to 0.7.0 has stored it.
 printf '[Service]\nGroup=kvm\n' \
     >"$(root_of h1)/etc/systemd/system/detour-plugin@second.service.d/00-socket-group.conf"
 runs "both are removed"

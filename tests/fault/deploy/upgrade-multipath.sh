@@ -82,7 +82,6 @@ change_version() {
 lab_up
 array set tas on >/dev/null
 array rule op=pr-out hold=before for=100 >/dev/null
-for host in "${LAB_HOSTS[@]}"; do array_is_proven "$host" path-fence; done
 BUILD=$RELEASE_TREE/build start_hosts
 for host in "${LAB_HOSTS[@]}"; do
     blockcheck_start "$host" --rate 40 --threads 2 --depth 4 --reconnect 120

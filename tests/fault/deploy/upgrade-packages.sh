@@ -80,7 +80,7 @@ done
 turn a b "$new" "$(<"$new/.version")"
 turn b a "$new" "$(<"$new/.version")"
 hook=/etc/libvirt/hooks/qemu.d/detour
-check "the upgrade has linked libvirt's hook" machine a test -L $hook
+check "libvirt's hook is still linked" machine a test -L $hook
 turn a b "$old" "$old_version" --allow-downgrades
 check "libvirt's hook runs after the rollback" machine a $hook vm stopped end -
 turn b a "$old" "$old_version" --allow-downgrades
@@ -95,9 +95,9 @@ installed() { machine b dpkg-query --show --showformat '${db:Status-Abbrev}${Ver
 upgrade_b() { machine b sh -c 'apt-get --yes --no-install-recommends install /root/build/deb/*.deb' 2>&1; }
 offer b "$new"
 before=$(installed)
-printf '%s\n' '#!/bin/sh' 'echo detourctl 0.5.0' >"$LAB_DIR/machine-b/root/usr/sbin/detourctl"
+printf '%s\n' '#!/bin/sh' 'echo detourctl 0.0.9' >"$LAB_DIR/machine-b/root/usr/sbin/detourctl"
 said=$(upgrade_b)
-is "an upgrade from below 0.6.0 fails while units run" $? 100
+is "an upgrade from a release that is too old fails while units run" $? 100
 is "and changes no package" "$(installed)" "$before"
 is "the units keep running" "$(machine b systemctl is-active "${units[@]}" | uniq)" active
 lab_kill vm-b TERM

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: long; needs: kernel-hosts
-# As connection-resets.sh, with the fast_io_fail_tmo of 2 s that 0.2.0 recommended.
+# As connection-resets.sh, with a fast_io_fail_tmo of 2 s.
 # The resets then fail all paths of all hosts, until multipathd reinstates them.
 #
 # Goal: no peer is better, so no host fails over or counts a route change.  No VM

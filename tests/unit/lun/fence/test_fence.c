@@ -827,7 +827,7 @@ test_sessions_of_the_last_release_take_a_reset(void **state)
     assert_int_equal(resets_to_fence(H), 1);
 }
 
-/* 0.6.0 stops, and leaves the key that holds the reservation. */
+/* The old process has stopped, and left the key that holds the reservation. */
 static void
 test_NO_SESSION_key_from_before_an_upgrade_saves_no_reset(void **state)
 {

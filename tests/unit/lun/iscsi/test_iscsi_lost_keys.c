@@ -303,7 +303,7 @@ key_of_host_1(struct host *b)
     return key_newest(keys.keys, keys.n, 7, 1);
 }
 
-/* After a slow REGISTER, 0.6.0 can have put a live key on its list of fenced keys. */
+/* After a slow REGISTER, a stored list of fenced keys can have a live one. */
 static void
 test_list_of_fenced_keys_is_no_evidence(void **state)
 {
