@@ -2,7 +2,7 @@
 /* Asks other hosts' proxies, over mutual TLS, how their plugins reach a LUN.
  *
  * An answer is that of routes_report() in proxy/routes.h.  There is none from a
- * host whose proxy is down, or of 0.6.0. */
+ * host whose proxy is down. */
 #ifndef DETOUR_CTL_ROUTES_H
 #define DETOUR_CTL_ROUTES_H
 

@@ -102,7 +102,7 @@ has_direct_users(const struct task *t)
 }
 
 /* returns: a line for each host that has not stopped in order, and may have a path
- * without its key.  A proxy of 0.6.0 reports none. */
+ * without its key. */
 static json_t *
 find_unkeyed_hosts(const struct task *t)
 {

@@ -51,7 +51,6 @@ add_cause(json_t *groups, json_t *cause, const char *host)
              strcmp(status, "unknown") == 0 ? nullptr : host);
 }
 
-/* A /cluster of 0.6.0 does not say whether the host is unreachable. */
 static json_t *
 cause_of_silence(const json_t *host)
 {

@@ -82,8 +82,8 @@ count_victims(const struct fence *f, bool (*is_of_kind)(uint64_t key))
     return n;
 }
 
-/* Will the victims' aborts cover all that the host has sent?  Over iscsi://, 0.6.0
- * has an ordinary key for each session, and can leave one behind at an upgrade. */
+/* Will the victims' aborts cover all that the host has sent?  The LUN can still
+ * store the ordinary key of an iscsi:// session from before 0.7.0. */
 static bool
 victims_suffice(const struct fence *f)
 {

@@ -45,7 +45,7 @@ key_newest(const uint64_t *keys, size_t n, unsigned cluster, unsigned host)
 }
 
 /* The mark of a single registration covers no other key.  Beside its own key, it is
- * 0.3.0's receipt for a reset, which a running host of 0.6.0 may still have. */
+ * the receipt for a reset that 0.3.0 has stored on the LUN. */
 static bool
 is_retired(const uint64_t *keys, size_t n, uint64_t key)
 {

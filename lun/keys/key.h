@@ -52,8 +52,7 @@ key_twin(uint64_t key)
     return key ^ KEY_TWIN_BIT;
 }
 
-/* key_of_session - the form in which iscsi:// registers key.  It is temporary too,
- * which is all that 0.6.0 sees. */
+/* key_of_session - the form in which iscsi:// registers key.  It is temporary too. */
 static inline uint64_t
 key_of_session(uint64_t key)
 {
@@ -85,8 +84,8 @@ key_standing(const uint64_t *keys, size_t n, uint64_t key)
 /* key_stopped - the mark of a clean stop, which replaces one of so many registrations
  * of key.  All writes of the host are over, and it takes a new key before the next.
  *
- * Both forms are ordinary keys.  0.6.0 knows only that for several registrations, which
- * is a mark only beside key.  It would reset the LUN for any other pair of keys. */
+ * Both forms are ordinary keys.  That for several registrations is a mark only
+ * beside key. */
 static inline uint64_t
 key_stopped(uint64_t key, size_t registrations)
 {

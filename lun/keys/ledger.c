@@ -28,7 +28,7 @@ enum line {
     DRAWN,
     USED,
     OVER,
-    UNUSED, /* 0; 0.6.0 then leaves older keys on dead paths */
+    UNUSED, /* written as 0, and not read */
     FIRST,
     LAST,
     PORTS,

@@ -22,7 +22,7 @@
 struct stored {
     uint64_t key;
     uint32_t version;
-    uint32_t pid; /* of the last writer, for 0.6.0 */
+    uint32_t unused;
     uint64_t spared; /* the disks without such writes; 0 in a shorter file */
 };
 
@@ -30,7 +30,7 @@ struct stored {
 void
 writer_mark_set(int fd, uint64_t key, uint64_t disks)
 {
-    const struct stored s = {key, VERSION, (uint32_t)getpid(), ~disks};
+    const struct stored s = {.key = key, .version = VERSION, .spared = ~disks};
 
     (void)!pwrite(fd, &s, sizeof s, 0);
 }

@@ -28,8 +28,7 @@ sub survey_nodes {
     return in_parallel([all_nodes()], sub {
         my ($node) = @_;
 
-        run_on($node, "install detour's packages there", qw(detour-proxmox --help)) =~ / setup /
-            or die "node $node has an older detour-proxmox: upgrade it\n";
+        run_on($node, "install detour's packages there", qw(detour-proxmox --help));
         my $survey = call($node, 'survey', $storage && is_on_node($storage, $node) ? $storage->{vgname} : ());
 
         die "Ansible writes detour.conf on node $node: change the inventory, and run the playbook\n"

@@ -79,7 +79,7 @@ enum route_reservation {
     ROUTE_RESERVATION_UNKNOWN,
     ROUTE_RESERVATION_MADE,
     ROUTE_RESERVATION_LACKING,
-    ROUTE_RESERVATION_NO_KEYS, /* fence = drain, or version 0.1 */
+    ROUTE_RESERVATION_NO_KEYS, /* fence = drain */
 };
 
 /* What is known of a peer now. */

@@ -24,7 +24,7 @@
         state: absent
       changed_when: false
 
-# Release 0.6.0 has made no record.  remove-device leaves that drop-in.
+# A removal before 0.7.0 has stored no record.  remove-device leaves that drop-in.
 - name: Refuse a device that the role cannot identify as {{ detour_lun.name }}
   ansible.builtin.shell: |
     lun={{ detour_lun.name | quote }}

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # The sockets of the LUNs in detour_sockets get their socket_group, or lose the role's earlier grant.
-# The grant of the upgrade from 0.6.0 stays until the role's replaces it, or the LUN is removed.
+# A grant that the upgrade to 0.7.0 has stored stays until the role's replaces it, or the LUN is removed.
 ---
 - name: Grant the sockets that VMs use, and no others
   ansible.builtin.shell: |
