@@ -71,7 +71,10 @@ assert false(request("a", 1, 5, 5), pauses=[(0, 9)]) == 1'
 judge "an allowance holds only for its host" '
 graces = [Grace(["b"], 0, 9, allowance=Allowance.FENCED, seconds=5)]
 assert stalls(request("a", 1, 5), graces=graces) and not stalls(request("b", 1, 5), graces=graces)'
-judge "a request that never completes is a stall" 'assert stalls(request("a", 1, math.inf))'
+judge "a request that never completes fails the seed, even beside a longer pause" '
+pause = request("b", 0, 90)
+assert unanswered(Record([pause, request("a", 80, math.inf)]), 100)
+assert stalls(pause) and not unanswered(Record([pause, request("a", 99.5, math.inf)]), 100)'
 judge "touching a long wait of the control excuses nothing" '
 assert stalls(request("a", 29.9, 35), request(CONTROL, 0, 30), faults=[Fault(["a"], 0)])'
 judge "allowances do not add up" '

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: BSD-3-Clause
-"""Whether a seed showed wrong data, a false error, a needless stall or a false status.  No I/O.
+"""Whether a seed showed wrong data, a false error, a needless pause or a false status.  No I/O.
 
 Wrong data has no excuse.  An error is excused by the control's error for the same
 cause.  A wait is compared with the control's, less the machine's own lateness.
@@ -262,6 +262,13 @@ def worst_wait(record: Record, now: float) -> tuple[float, float, str]:
             worst = waited, limit, (f"{r} waited {waited:.1f} of {limit:.1f} s "
                                     f"(control {control:.1f} s; allowances: {names})")
     return worst
+
+
+def unanswered(record: Record, now: float) -> list[str]:
+    """A wait beyond its limit is only a pause if it has ended."""
+    waiting = [r for r in record.requests if r.end == math.inf or r.host == CONTROL]
+    waited, limit, wait = worst_wait(replace(record, requests=waiting), now)
+    return [f"no answer: {wait}"] * (waited > limit)
 
 
 def slow_jobs(record: Record) -> list[str]:

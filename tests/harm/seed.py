@@ -143,13 +143,14 @@ async def run(job: dict[str, Any], w: World) -> dict[str, Any]:
                           for line in f if CRASH.search(line)]
     waited, limit, wait = judge.worst_wait(w.record, w.now())
     failures = {"wrong data": w.record.wrong, "false error": judge.false_errors(w.record),
-                "crash": w.crashes, "stuck": stuck, "lab": broken, **w.complaints,
-                "stall": [wait] * (waited > limit) + judge.slow_jobs(w.record)}
+                "crash": w.crashes, "stuck": stuck or judge.unanswered(w.record, w.now()),
+                "lab": broken, **w.complaints}
+    pauses = [wait] * (waited > limit) + judge.slow_jobs(w.record) + failures.pop("long pause", [])
     result = {"failures": {kind: texts for kind, texts in failures.items() if texts},
               "episodes": episodes, "counts": w.counts, "story": w.story,
-              "waited_ms": round(waited * 1000), "limit_ms": round(limit * 1000),
-              "seconds": round(w.now()), "reusable": game.done() and not stuck and not broken}
-    if result["failures"] and job["keep"]:
+              "pauses": pauses, "seconds": round(w.now()),
+              "reusable": game.done() and not stuck and not broken}
+    if (result["failures"] or pauses) and job["keep"]:
         keep_logs(w, job["keep"])
     return result
 

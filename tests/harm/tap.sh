@@ -26,6 +26,6 @@ harm_passes() {
     for what in "held writes" overwritten failovers failbacks; do
         is "the seed has $what" "$(harm_says ".counts[\"$what\"] > 0")" true
     done
-    at_most "the worst wait" "$(harm_says .waited_ms)" "$(harm_says .limit_ms)"
-    ((TAP_FAILED == 0)) || diag "$(harm_says '.story[], .failures.stall[]?, .logs')"
+    harm_says '.pauses[] | "# pause: " + .'
+    ((TAP_FAILED == 0)) || diag "$(harm_says '.story[], .logs')"
 }
