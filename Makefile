@@ -113,7 +113,8 @@ MINIMUM      := 'libcurl >= 7.66' 'libmicrohttpd >= 0.9.71' 'libnbd >= 1.12' \
                 'liburing >= 2.3' 'nbdkit >= 1.30' 'openssl >= 3.0' \
                 'jansson >= 2.11' 'gnutls >= 3.6'
 
-WITHOUT_DEPS := clean help scenarios format shellcheck deps deb rpm dist release-check
+WITHOUT_DEPS := clean help scenarios format shellcheck deps deb rpm dist release-check \
+                searches
 # What builds unit tests needs their library too; a host that runs detour should
 # not have to install it, since servers come with the other tests' packages.
 UNIT_TESTED  := $(filter tests check check-all asan tsan check-valgrind check-delays,$(GOALS))
@@ -272,8 +273,8 @@ help:
 	@echo 'make sim-mutants  show that it notices each missing safety rule'
 	@echo 'make sim-same BASE=COMMIT  show that a change leaves its traces as they were'
 	@echo 'make score      its pauses beside plain multipath (BASE=COMMIT, ROWS=, SETS=)'
-	@echo 'make harm       search for wrong data and stalls (BACKEND=kernel|ublk, SEEDS=N, SEED=N)'
-	@echo 'make harm-mutants  show that the search notices each missing safety rule'
+	@echo 'make harm       search for wrong data and errors (BACKEND=kernel|ublk, SEEDS=N, SEED=N)'
+	@echo 'make harm-mutants  show that it needs the rules that the simulator lacks'
 	@echo 'make soak       PostgreSQL through random faults (T=MINUTES, SEED=N, TRANSPORT=fc)'
 	@echo 'make tour       build what tests/tour/tour needs to test your array'
 	@echo 'make fuzz       libFuzzer on our parsers (T=SECONDS, F="NAME...")'
@@ -282,7 +283,8 @@ help:
 	@echo 'make asan tsan  check and check-faults under the sanitizers'
 	@echo 'make check-valgrind   unit tests under valgrind'
 	@echo 'make check-delays  unit tests with random delays at their locks (RUNS=N)'
-	@echo 'make release-check  all that a release needs (LIST=1: only list it)'
+	@echo 'make release-check  the known checks of a release (LIST=1: only list them)'
+	@echo 'make searches   fresh seeds and the long labs, the oldest pass first (LIST=1)'
 	@echo 'make bench      speed beside other servers (B=WORD: those whose name'
 	@echo '                holds WORD), into build/bench; under 30 minutes'
 	@echo 'make install    DESTDIR= PREFIX=/usr/local; make uninstall: the same'

@@ -187,7 +187,8 @@ scenarios:
 	@tests/list-scenarios $(T)
 
 # The search for wrong data: SEEDS= seeds from SEED= on, with BACKEND=iscsi,
-# kernel or ublk.  harm-mutants leaves out each rule, or those of T="RULE...".
+# kernel or ublk.  harm-mutants leaves out the rules of T="RULE...", or those that the
+# simulator lacks.
 HARM = BUILD=$(abspath $(BUILD)) SANITIZE=$(SANITIZE) tests/harm/harm \
 	  $(addprefix --backend=,$(BACKEND)) $(addprefix --seed=,$(SEED)) \
 	  $(addprefix --seeds=,$(SEEDS)) $(addprefix --labs=,$(LABS)) --episodes $(EPISODES)
@@ -242,10 +243,12 @@ check-delays: $(TESTS_check-delays) $(TOOLS) all
 	  DELAYS=1 JOBS=$${JOBS:-$$((4 * $$(nproc)))} $(RUN) $$threaded || status=1; \
 	done; exit $$status
 
-# tests/release/steps has the list, and tests/release/check the variables.
-.PHONY: release-check
+# tests/release has their tables, and tests/release/check the variables.
+.PHONY: release-check searches
 release-check:
 	@BUILD=$(BUILD) tests/release/check
+searches:
+	@BUILD=$(BUILD) tests/release/check searches
 
 .PHONY: format lint shellcheck
 # What came after the first release; clang-tidy wants to see what the compiler does.

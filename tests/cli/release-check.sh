@@ -30,9 +30,10 @@ new_tree real || bail_out "cannot make a repository"
 scripts=$(cd "$top" && grep -rlE --include='*.sh' '^# tier: (faults|deploy|model|long)' tests | sort)
 (cd "$top" && xargs cp --parents -t "$dir/real") <<<"$scripts" && commit
 is "each new script outside make check is due in a step" \
-    "$(BASE=HEAD~ LIST=1 V=1 tests/release/check | sed -n 's/^    //p' | sort -u)" "$scripts"
+    "$(for table in steps searches; do BASE=HEAD~ LIST=1 V=1 tests/release/check $table; done |
+        sed -n 's/^    //p' | sort -u)" "$scripts"
 is "each subject exists" "$(
-    cd "$top" && awk -F '|' '!/^#/ && $4 !~ /always/ { print $4 }' tests/release/steps |
+    cd "$top" && awk -F '|' '!/^#/ && $4 !~ /always/ { print $4 }' tests/release/{steps,searches} |
         xargs -n 1 | while read -r path; do [[ $(find . -path "./$path" -print -quit) ]] || echo "$path"; done
 )" ""
 
@@ -42,12 +43,15 @@ new_tree small || bail_out "cannot make a repository"
 cat >tests/release/steps <<'END'
 seeds | 10 | first  | always | make seeds
 labs  | 40 | 1      | always | scripts \.sh.long !/third
-soak  | 90 | beside | lun/io | make soak
+END
+cat >tests/release/searches <<'END'
+fresh | 30 | -      | always | make fresh
+soak  | 90 | -      | lun/io | make soak
 END
 # Each test notes that it has run, and then runs the commands in a file of its name.
 act="echo \$name >>$dir/ran; [ ! -e $dir/\$name ] || . $dir/\$name"
 # shellcheck disable=SC2016 # for make
-printf 'tests rules:\ncheck:\n\t@tests/run $(T)\nseeds soak:\n\t@name=$@; %s\n' "${act//\$/\$\$}" >Makefile
+printf 'check:\n\t@tests/run $(T)\nseeds soak fresh:\n\t@name=$@; %s\n' "${act//\$/\$\$}" >Makefile
 mkdir tests/fault
 for name in first second third; do
     printf '# tier: long\n. tests/lib/tap.sh; name=%s; %s\npass ran; tap_end\n' \
@@ -61,6 +65,13 @@ release_check() {
     : >"$dir/ran"
     setsid --wait tests/release/check >"$dir/out" 2>&1
     echo $? "$(sort "$dir/ran" | xargs)"
+}
+
+# searches - the same, in their order.
+searches() {
+    : >"$dir/ran"
+    tests/release/check searches >"$dir/out" 2>&1
+    echo $? "$(xargs <"$dir/ran")"
 }
 
 is "a list runs nothing" "$(LIST=1 release_check)" "0 "
@@ -84,9 +95,23 @@ change tests/fault/first.sh :
 is "a script that has changed is due" "$(release_check)" "0 first"
 before=$(git rev-parse HEAD~3)
 change lun/io/b.c
-is "after a late fix, only the first steps and its subject are due" \
-    "$(SINCE=$before release_check)" "0 seeds soak"
+is "after a late fix, only the first steps are due" "$(SINCE=$before release_check)" "0 seeds"
 is "otherwise a change of the product voids all passes" "$(release_check)" "0 first second"
+
+check "the release names the searches that lack a pass" grep 'searches T="fresh soak"$' "$dir/out"
+is "a search whose subject is unchanged does not run" "$(BASE=HEAD searches)" "0 fresh"
+is "one without a pass comes first" "$(searches)" "0 soak fresh"
+is "and then the one with the oldest pass" "$(searches)" "0 soak fresh"
+T=soak searches >/dev/null
+is "whichever that is" "$(searches)" "0 fresh soak"
+change lun/io/b.c
+LIST=1 release_check >/dev/null
+is "their passes outlast a change of the product" "$(grep 'No pass' "$dir/out")" ""
+echo false >"$dir/fresh"
+is "a search that fails stops no other" "$(searches)" "1 fresh soak"
+release_check >/dev/null
+check "the release names that failure" grep '^failed in the step fresh' "$dir/out"
+check "and the search as lacking a pass" grep 'searches T="fresh"$' "$dir/out"
 
 change lun/io/b.c
 printf '# tier: quick; needs: no-such-program\n' >"$dir/lacking.sh"
