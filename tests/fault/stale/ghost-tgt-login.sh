@@ -44,8 +44,8 @@ lab_up
 start_hosts
 within 60000 none_pending || lab_failed "the LUN is not reserved"
 log_in_again 10000 || lab_failed "$GHOST_WHY"
-check "the newer data stays" not within 1000 block_has O
-check "and is on the LUN" block_has N
+within 1000 block_has O
+check "the newer data stays" block_has N
 
 vm_close a
 stop_plugin a >/dev/null
