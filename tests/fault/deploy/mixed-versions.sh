@@ -56,7 +56,7 @@ b_is_clear() {
 
 # after_a_death NAME CLIENT-BUILD PEER-BUILD - a's plugin dies while b carries its write.
 after_a_death() {
-    local build holds='peer b, lun disk: not clear: .*(session of a is open|writes of a)'
+    local build peer holds='peer b, lun disk: not clear: .*(session of a is open|writes of a)'
     { vm_open a && redirect a b; } || lab_failed "a is not redirected: $GHOST_WHY"
     hold_write last medium b max=1
     vm a write last 0 O
@@ -69,6 +69,12 @@ after_a_death() {
     release_all
     for build in "${@:2}"; do
         check "$1: b is clear when the write has ended ($build)" within 60000 b_is_clear "$build"
+    done
+    # Each question has asked for a fence of a.  tgt answers only the last reset or abort that
+    # meets a held command (abort_cmd() in usr/target.c), and a proxy can wait long for the others.
+    for peer in b c; do
+        kill_proxy $peer
+        BUILD=$3 start_proxy $peer
     done
     for build in "${@:2}"; do
         check "$1: then all is clear ($build)" \
