@@ -11,7 +11,7 @@ score: $(if $(COMMIT),,simulator)
 sim-mutants: simulator
 	@tests/sim/mutants $(BUILD)/sim/sim $(T)
 sim-same: simulator
-	@tests/sim/same $(BUILD)/sim/sim $(BUILD)/same '$(BASE)' '$(or $(SEEDS),500)'
+	@tests/sim/same $(BUILD)/sim/sim $(BUILD)/same '$(BASE)' '$(or $(SEEDS),500)' $(SIM)
 sim: simulator
 	@$(BUILD)/sim/sim seed=$(or $(SEED),$$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')) \
 	  seeds=$(or $(SEEDS),$(if $(SEED),1,500)) $(SIM)
