@@ -16,6 +16,24 @@ for bad in seeds=0 failures=0 story= story=cut:1+ ignore=stuc ignore=nodata idle
 done
 check_fails "a misspelt rule is no mutant" "no rule 'fense'" tests/sim/mutants "$SIM" fense
 check_fails "a misspelt field is no limit" "no field fenses" holds 'fenses == 0' story=calm
+
+# The retrial.  These stories count their seeds.
+any_seeds=${SIM_SEEDS-} SIM_SEEDS='' small=(hosts=2 idle=100)
+check_fails "a story whose limit is too low fails" "^21 of 21 seeds miss" \
+    holds 'wait < 0.5' hosts=2 bulk=no story=stall+1
+check_fails "so does one that every fourth seed misses, and it says how to repeat that" \
+    " story=calm seed=$((SIM_SEED + 4)) seeds=1 trace=1" holds "(seed - $SIM_SEED) % 4" "${small[@]}" story=calm
+is "a rare miss passes, with a note" \
+    "$(SIM_NOTES=1 holds "seed != $SIM_SEED" "${small[@]}" story=calm | sed -n 1p; echo "${PIPESTATUS[0]}")" \
+    "# note: 1 of 21 seeds miss 'seed != $SIM_SEED':"$'\n0'
+check_fails "a stale write gets no retrial, however the condition forbids it" "no retrial" \
+    holds 'allowed != "ONE_PATH"' "${HASTY[@]}" path_fence=no hosts=6 think_ms=20 story=cut/0+8
+for demand in 'fences == 1' 'fences + own_fences >= 1' 'resets >= 1' 'start > 10'; do
+    check_fails "nor does a miss of $demand" "no retrial" holds "wait < 1 && $demand" story=calm
+done
+check_fails "nor does a broken hard rule" "^FAILED data" holds 1 seeds=200 without=fence story=cut:1+5
+SIM_SEEDS=$any_seeds
+
 is "seeds repeat exactly" "$("$SIM" seeds=5 report=1)" "$("$SIM" seeds=5 report=1)"
 
 check "a failover without its fence is found" finds data without=fence story=cut:1+5
