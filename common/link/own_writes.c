@@ -66,6 +66,22 @@ covers_key(const struct own_writes *w, json_int_t epoch)
     return epoch >= w->epoch && epoch < w->epoch + LATER_EPOCHS;
 }
 
+/* An abort that an idle peer did not report has begun after that question. */
+static void
+add_abort(struct own_writes *w, const struct answer *a, struct idle_peer *idle,
+          uint64_t asked_ms)
+{
+    uint64_t after_ms = a->aborted != idle->aborted ? idle->seen_ms : 0;
+
+    if (a->aborted > w->aborted && covers_key(w, a->aborted) &&
+        (!a->unreserved || after_ms)) {
+        w->aborted = (uint32_t)a->aborted;
+        w->ordered_ms = after_ms;
+    }
+    if (a->ready && a->has_key && !a->fences)
+        *idle = (struct idle_peer){a->unreserved ? asked_ms : 0, a->aborted};
+}
+
 /* Of the hosts that need a reset, the one with the lowest number sends it. */
 static unsigned
 find_resetter(const struct answer *answers, size_t n, unsigned self)
@@ -95,15 +111,13 @@ find_fencer(const struct answer *answers, size_t n, unsigned turn)
 
 static void
 order_abort(const struct config *c, const struct answer *fencer,
-            struct export_name name, uint64_t asked_ms, struct own_writes *w)
+            struct export_name name)
 {
     struct query order = {.host = fencer->host,
                           .names = &name,
                           .nnames = 1,
                           .timeout_ms = TIMEOUT_MS};
 
-    w->ordered = fencer->unreserved ? fencer->host->number : 0;
-    w->ordered_ms = fencer->unreserved ? asked_ms : 0;
     name.ask = fencer->unreserved ? EXPORT_ASK_ABORT : EXPORT_ASK_FENCE;
     query_ask(c, &order, 1);
     json_decref(order.texts);
@@ -150,9 +164,7 @@ own_writes_ask(const struct config *c, const struct config_lun *l,
     size_t n = collect(c, l, &name, w, answers);
 
     for (const struct answer *a = answers; a < answers + n; a++) {
-        if (a->aborted > w->aborted && covers_key(w, a->aborted) &&
-            (!a->unreserved || a->host->number == w->ordered))
-            w->aborted = (uint32_t)a->aborted;
+        add_abort(w, a, &w->idle[a->host - c->hosts], asked_ms);
         add_reset(w, a, asked_ms);
     }
     if (!w->epoch) {
@@ -160,10 +172,12 @@ own_writes_ask(const struct config *c, const struct config_lun *l,
         return;
     }
     const struct answer *fencer = find_fencer(answers, n, w->turn);
+    /* The host's other processes get until the next call to see that peer idle. */
+    bool too_early = fencer && fencer->unreserved && !w->follows;
 
     w->follows = fencer ? fencer->host->number : 0;
     w->aborting = fencer && (fencer->fences || w->orders);
-    if (w->aborting && !fencer->fences && w->aborted < w->epoch &&
+    if (w->aborting && !too_early && !fencer->fences && w->aborted < w->epoch &&
         !covers_key(w, fencer->aborted))
-        order_abort(c, fencer, name, asked_ms, w);
+        order_abort(c, fencer, name);
 }

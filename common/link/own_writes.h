@@ -8,8 +8,7 @@
 
 #include <stdint.h>
 
-struct config;
-struct config_lun;
+#include "common/config/config.h"
 
 /* Is kept between the calls of one wait.  Starts zeroed, but for the first fields. */
 struct own_writes {
@@ -25,10 +24,14 @@ struct own_writes {
     /* The host that is about to abort or reset, so the next call asks no other; or 0. */
     unsigned follows;
 
-    /* On a LUN that is not reserved, a host goes on writing without its key.  So only
-     * an abort counts that it has ordered itself, and only for earlier losses. */
-    unsigned ordered;    /* that peer's number; or 0 */
-    uint64_t ordered_ms; /* clock_real_ms; it had begun no abort by then */
+    /* On a LUN that is not reserved, a host goes on writing without its key.  So an
+     * abort counts only for losses before its peer was last seen idle.  Any process
+     * of this host may have ordered it, and from any peer. */
+    uint64_t ordered_ms; /* that time for aborted; 0: the LUN is reserved */
+    struct idle_peer {
+        uint64_t seen_ms;     /* clock_real_ms; 0: never, or reserved */
+        int64_t aborted;      /* its last abort by then */
+    } idle[CONFIG_HOSTS_MAX]; /* as config.hosts */
 };
 
 /* own_writes_ask - ask once.  An abort that it orders shows in a later call.  A silent

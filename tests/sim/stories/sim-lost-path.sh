@@ -65,7 +65,11 @@ check "a drained peer aborts them too" \
 check "hosts that all lose a controller take turns" \
     holds '!stale && wait < 2' "${nvme[@]}" seeds=10 story=drop/0+20
 check "also on a LUN that is not reserved yet" \
-    holds '!stale && wait < 2' "${nvme[@]}" seeds=6 reserve=manual story=drop/0+20
+    holds '!stale && wait < 2.8' "${nvme[@]}" reserve=manual story=drop/0+20
+check "there, a slow peer's abort counts although the next peer has been asked" \
+    holds '!stale && wait < 7.3' "${nvme[@]}" reserve=manual 'story=drop:1/0+8 busy:2+5 busy:3+8'
+check "and one abort serves all plugins of the host" \
+    holds '!stale && wait < 0.3' "${nvme[@]}" reserve=manual plugins=2 story=drop:2/0+5
 check "also if it falls silent, and the target breaks its bound" \
     holds '!stale && excess < 2' "${nvme[@]}" quiesce_s=60 story=cut/0+20
 check "a write that a peer carries is covered" \
