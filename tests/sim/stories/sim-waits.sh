@@ -9,8 +9,10 @@
 site=(think_ms=500 bulk=no selector=round-robin)
 unnoticed='failovers + pr_out == 0 && excess < 1'
 for array in aborts=silent preempt=partial proven=no; do
+    # On LIO, a held write waits a second longer for the path's login than Linux does.
+    [[ $array == preempt=partial ]] && excess=1.4 || excess=1
     check "with $array, one silent path causes no failover" \
-        holds 'failovers == 0 && !stale && excess < 1 && others < 0.5' "${site[@]}" $array story=cut:1/0+20
+        holds "failovers == 0 && !stale && excess < $excess && others < 0.5" "${site[@]}" $array story=cut:1/0+20
     check "but the loss of all paths does" \
         holds 'failovers >= 1 && h[1] < 5' "${site[@]}" $array story=unplug:1+8
 done
