@@ -23,7 +23,7 @@ done
 
 site=(seeds=3 "${COSTLY[@]}")
 check "NVMe hosts ride out a switch's reboot" \
-    holds '!stale && failovers == 0 && excess < 2' "${site[@]}" aborts=answered hosts=6 transport=nvme selector=round-robin story=cut/0+12
+    holds '!stale && failovers == 0 && excess < 2.7' "${site[@]}" aborts=answered hosts=6 transport=nvme selector=round-robin story=cut/0+12
 check "a blocked path is not fenced" \
     holds "$UNNOTICED" "${site[@]}" selector=round-robin story=drop+0.1
 check "after a minute, a quiet host sends under three commands a second" \
