@@ -23,6 +23,7 @@
 #include "lun/keys/boot_mark.h"
 #include "lun/keys/epoch.h"
 #include "lun/keys/ledger.h"
+#include "lun/keys/notice.h"
 #include "lun/keys/reserve_file.h"
 #include "lun/keys/writer_mark.h"
 #include "lun/paths/recorded.h"
@@ -403,6 +404,14 @@ test_run_directory_shows_the_held_write(void **)
     assert_string_equal(client, "vm");
 }
 
+static void
+test_quiesce_time_is_read(void **)
+{
+    assert_int_equal(notice_read("tests/stored/720de84c/quiesce", LUN,
+                                 NOTICE_QUIESCE, HOST_A),
+                     25000);
+}
+
 int
 main(void)
 {
@@ -410,6 +419,7 @@ main(void)
     struct CMUnitTest tests[] = {
         [DIRECTORIES] =
             cmocka_unit_test(test_run_directory_shows_the_held_write),
+        cmocka_unit_test(test_quiesce_time_is_read),
     };
 
     for (size_t i = 0; i < DIRECTORIES; i++)
