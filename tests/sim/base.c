@@ -2,13 +2,13 @@
 /* Chance and memory. */
 #include "tests/sim/base.h"
 
-static uint64_t state;
+static uint64_t state, salt;
 
 /* SplitMix64 */
 static uint64_t
-next(void)
+next(uint64_t *sequence)
 {
-    uint64_t z = state += 0x9E3779B97F4A7C15;
+    uint64_t z = *sequence += 0x9E3779B97F4A7C15;
 
     z = (z ^ z >> 30) * 0xBF58476D1CE4E5B9;
     z = (z ^ z >> 27) * 0x94D049BB133111EB;
@@ -19,13 +19,21 @@ void
 dice_seed(uint64_t seed)
 {
     state = seed;
-    state = next();
+    state = salt = next(&state);
 }
 
 unsigned
 dice(uint64_t n)
 {
-    return (unsigned)((next() >> 32) * n >> 32);
+    return (unsigned)((next(&state) >> 32) * n >> 32);
+}
+
+unsigned
+dice_by(uint64_t *lot, uint64_t n)
+{
+    uint64_t salted = next(lot) ^ salt;
+
+    return (unsigned)((next(&salted) >> 32) * n >> 32);
 }
 
 void *

@@ -74,6 +74,10 @@ fail_with(int error)
 unsigned dice(uint64_t n);
 void dice_seed(uint64_t seed);
 
+/* dice_by - the same, but it depends only on the seed and on *lot, which it advances.
+ * With equal lots, detour and the control have the same luck. */
+unsigned dice_by(uint64_t *lot, uint64_t n);
+
 static inline bool
 one_in(unsigned n)
 {

@@ -41,14 +41,13 @@ block_network(const struct fault *f, const struct host *h, int change)
     }
 }
 
-/* The control suffers whatever hits any LUN. */
 static void
 count_on_path(const struct fault *f, struct path *p, int change)
 {
     p->faults[f->kind] += change;
-    EACH_LUN_AND_CONTROL(lun) {
-        if (lun == CONTROL || (f->luns & BIT(lun)))
-            p->lun_faults[lun][f->kind] += change;
+    EACH_LUN(lun) {
+        if (f->luns & BIT(lun))
+            p->lun_faults[p->side + lun][f->kind] += change;
     }
 }
 
@@ -57,10 +56,12 @@ count(const struct fault *f, struct host *h, int change)
 {
     h->faults[f->kind] += change;
     wake(h);
-    EACH_PATH(p, h) {
-        if (f->paths & BIT(p->index))
-            count_on_path(f, p, change);
-        path_changed(p);
+    EACH_SIDE(side) {
+        EACH_PATH_OF(p, h, side) {
+            if (f->paths & BIT(p->index))
+                count_on_path(f, p, change);
+            path_changed(p);
+        }
     }
     if (BIT(f->kind) & KINDS(ISOLATE, SPLIT))
         block_network(f, h, change);
@@ -186,11 +187,9 @@ strike(const struct fault *f, struct host *h)
         vm_migrate(h, NEVER);
         break;
     case BURST:
-        control_burst(h, now + f->length);
         vm_burst(h, f->luns, now + f->length);
         break;
     case SLOW_BLOCK:
-        control_slow_block(h);
         vm_write_slow_block(h, f->luns);
         break;
     case KILL_VM:
@@ -234,7 +233,6 @@ play_fault(void *arg)
              steps < wanted && wait_on(&steps, until);)
             ;
     } else {
-        control_hurry(f);
         array_gather();
     }
     trace("FAULT %s", fault_text(f));

@@ -2,7 +2,10 @@
 /* A guest that draws requests, and the front end that passes them to the
  * plugin's event loops. */
 #include "tests/sim/judge/judge.h"
+#include "tests/sim/twin.h"
 #include "tests/sim/vm.h"
+
+constexpr uint64_t ZEROES_PER_SECOND = BIT(27); /* bytes, with load=zeroes */
 
 struct vm *vms[HOSTS_MAX * PLUGINS_MAX];
 
@@ -22,8 +25,9 @@ ring(struct vm *v)
 }
 
 static void
-begin(struct vm_request *r)
+begin(struct vm_request *r, uint64_t lot)
 {
+    r->lot = lot;
     r->state = REQUEST_NEW;
     r->began = now;
     r->aborted = 0;
@@ -52,7 +56,7 @@ completed(struct loop_request *done, int answer)
     if (!r->vm->killed)
         judge_answer(r, -answer);
     if (is_for_bursts(r) && now < r->vm->burst_until && !r->vm->paused) {
-        begin(r);
+        begin(r, 0);
         ring(r->vm);
     }
 }
@@ -176,8 +180,8 @@ draw_op(bool writes)
     return writes ? LUN_WRITE : ops[dice(COUNT(ops) - (site.zeroes ? 0 : 2))];
 }
 
-static void
-draw_request(struct vm *v, struct vm_request *r, bool writes)
+static struct request
+draw_request(struct vm *v, bool writes)
 {
     enum lun_op op = draw_op(writes);
     bool bulk = op == LUN_ZERO || op == LUN_TRIM;
@@ -185,17 +189,36 @@ draw_request(struct vm *v, struct vm_request *r, bool writes)
     unsigned cells = large ? CELLS : NEAR_CELLS;
     unsigned first = dice(cells),
              last = first + (one_in(2) ? dice(cells - first) : 0);
-    struct request *q = &r->request;
-
-    *q = (struct request){
+    struct request q = {
         .op = op, .client_gone = client_gone, .client = &v->client};
+
     if (op != LUN_FLUSH) {
-        q->offset = data_offset(v->volume, first);
-        q->count = data_offset(v->volume, last) + SECTOR - q->offset;
-        q->flags = op != LUN_READ && one_in(6) ? LUN_FUA : 0;
-        q->data = bulk ? NULL : r->data;
+        q.offset = data_offset(v->volume, first);
+        q.count = data_offset(v->volume, last) + SECTOR - q.offset;
+        q.flags = op != LUN_READ && one_in(6) ? LUN_FUA : 0;
     }
-    begin(r);
+    return q;
+}
+
+/* The VM and its twin each send it in the first free one of these slots, if any.
+ * So neither side's stall changes what the other side sends. */
+static void
+offer(struct vm *v, const struct request *q, unsigned first, unsigned slots)
+{
+    uint64_t lot = ++v->last_lot;
+
+    twin_offer(v->twin, q, lot, first, slots);
+    for (unsigned i = first; i < first + slots; i++) {
+        struct vm_request *r = &v->requests[i];
+
+        if (r->state != REQUEST_FREE)
+            continue;
+        r->request = *q;
+        if (q->op == LUN_READ || q->op == LUN_WRITE)
+            r->request.data = r->data;
+        begin(r, lot);
+        return;
+    }
 }
 
 static void *
@@ -204,11 +227,10 @@ run_guest(void *arg)
     struct vm *v = arg;
 
     for (bool hurried = false; !v->killed;) {
-        EACH_REQUEST(r, v) {
-            if (r->state == REQUEST_FREE && !v->paused && !is_for_bursts(r)) {
-                draw_request(v, r, hurried && !one_in(4));
-                break;
-            }
+        if (!v->paused) {
+            struct request q = draw_request(v, hurried && !one_in(4));
+
+            offer(v, &q, 0, site.depth);
         }
         ring(v);
         if (v->idle)
@@ -241,16 +263,12 @@ is_chosen(const struct vm *v, const struct host *h, uint64_t *luns)
 static void
 write_slow_sector(struct vm *v, unsigned n)
 {
-    struct vm_request *r = &v->requests[site.depth + n];
+    struct request q = {.op = LUN_WRITE,
+                        .offset = data_slow_offset(v->volume, n),
+                        .count = SECTOR,
+                        .client_gone = client_gone};
 
-    if (r->state != REQUEST_FREE)
-        return;
-    r->request = (struct request){.op = LUN_WRITE,
-                                  .offset = data_slow_offset(v->volume, n),
-                                  .count = SECTOR,
-                                  .data = r->data,
-                                  .client_gone = client_gone};
-    begin(r);
+    offer(v, &q, site.depth + n, 1);
 }
 
 void
@@ -278,11 +296,42 @@ vm_write_slow_block(const struct host *h, uint64_t luns)
 }
 
 uint64_t
-vm_slow_time(const struct stamp *s)
+vm_write_time(const struct stamp *s)
 {
     bool is_block = s->offset == data_slow_offset(s->volume, BURST_WRITES);
 
+    if (!data_is_slow(s))
+        return 0;
     return (is_block ? site.block_ms : site.slow_ms) * MS;
+}
+
+uint64_t
+vm_zero_time(uint64_t bytes)
+{
+    return site.load == LOAD_ZEROES ? bytes * SECOND / ZEROES_PER_SECOND : 0;
+}
+
+uint64_t
+vm_take_lot(const struct command *c)
+{
+    struct vm *v = c->stamp.volume ? vms[c->stamp.volume - volumes] : nullptr;
+    struct vm_request *oldest = nullptr;
+    uint64_t lot;
+
+    if (!v)
+        return 0;
+    EACH_REQUEST(r, v) {
+        if (r->lot && r->state != REQUEST_FREE &&
+            r->request.offset == c->stamp.offset &&
+            lun_op_writes(r->request.op) == (c->op == OP_WRITE) &&
+            (!oldest || r->lot < oldest->lot))
+            oldest = r;
+    }
+    if (!oldest)
+        return 0;
+    lot = oldest->lot;
+    oldest->lot = 0;
+    return lot;
 }
 
 void
@@ -297,6 +346,8 @@ vm_start(struct volume *volume, struct service *plugin)
     v->nrequests = n;
     v->volume = volume;
     v->plugin = plugin;
+    v->twin = twin_create(v);
+    v->last_lot = (uint64_t)dice(BIT(24)) << 40 | dice(site.paths);
     EACH_REQUEST(r, v) {
         r->vm = v;
         r->data = resize(NULL, is_for_bursts(r) ? SECTOR

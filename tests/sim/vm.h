@@ -19,6 +19,7 @@ struct vm_request {
     } state;
     struct request request;
     struct stamp stamp; /* what it writes, or the least that it must find */
+    uint64_t lot;       /* until a kernel has taken it */
     uint64_t began;
     unsigned aborted; /* by fences, although the array was working on it */
     char *data;       /* room for the near cells */
@@ -28,6 +29,8 @@ struct vm_request {
 struct vm {
     struct volume *volume;
     struct service *plugin;
+    struct twin *twin;
+    uint64_t last_lot; /* counts the requests that its guest has drawn */
     bool idle, killed;
     bool paused;            /* for a migration: it sends no new request */
     enum fault_kind fate;   /* how its host has lost power */
@@ -69,10 +72,15 @@ void vm_hurry(void);
  * slow writes, and replaces those that complete before that time. */
 void vm_burst(const struct host *h, uint64_t luns, uint64_t until);
 
-/* vm_write_slow_block - likewise, one VM writes the sector after those.
- * vm_slow_time - what the array needs for a write to any of these sectors. */
+/* vm_write_slow_block - likewise, one VM writes the sector after those. */
 void vm_write_slow_block(const struct host *h, uint64_t luns);
-uint64_t vm_slow_time(const struct stamp *s);
+
+/* vm_write_time, vm_zero_time - what the array needs beyond its latency. */
+uint64_t vm_write_time(const struct stamp *s);
+uint64_t vm_zero_time(uint64_t bytes);
+
+/* vm_take_lot - that of the request for which c is the first command; or 0. */
+uint64_t vm_take_lot(const struct command *c);
 
 /* ---- manager.c ---- */
 

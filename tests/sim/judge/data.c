@@ -175,8 +175,6 @@ data_write(const struct task *t)
 {
     const struct stamp *s = &t->command.stamp;
 
-    if (!s->volume) /* the control carries no data */
-        return;
     if (s->volume->lun != t->command.lun)
         judge_fail(WRONG_DATA, "a write of vm%d reaches another LUN",
                    number_of(s->volume));

@@ -2,6 +2,7 @@
 /* Counts failovers, fences, new keys and resets, and remembers when each host
  * last had an event that the judges ask about. */
 #include "tests/sim/judge/judge.h"
+#include "tests/sim/san/array.h"
 
 static uint64_t events[HOSTS_MAX][LUNS][EVENT_KINDS];
 static unsigned counts[HOSTS_MAX][LUNS][EVENT_KINDS];
@@ -134,7 +135,12 @@ judge_fence(struct host *by, struct host *victim, unsigned lun)
 }
 
 void
-judge_reset(struct host *by UNUSED)
+judge_reset(const struct task *t)
 {
+    if (t->path->side == CONTROL) {
+        result->control_resets++;
+        return;
+    }
     result->resets++;
+    result->linux_resets += t->command.by_kernel;
 }

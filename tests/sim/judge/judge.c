@@ -5,6 +5,7 @@
 #include "tests/sim/judge/judge.h"
 #include "tests/sim/net/tcp.h"
 #include "tests/sim/san/array.h"
+#include "tests/sim/twin.h"
 #include "tests/sim/vm.h"
 
 /* The hold-down before a failback doubles up to five minutes. */
@@ -22,7 +23,7 @@ _Noreturn static void
 finish(void)
 {
     result->hash = trace_hash() ^ dice(BIT(32));
-    result->duration = now - MIN(now, STORY_START);
+    result->duration = result->duration ?: now - MIN(now, STORY_START);
     if (__gcov_dump)
         __gcov_dump();
     _exit(0);
@@ -172,7 +173,20 @@ has_recovered(bool must)
 static bool
 recovery_is_overdue(uint64_t story_ended)
 {
-    return now > MAX(story_ended, control_burst_ended) + RECOVERY_LIMIT;
+    return now > MAX(story_ended, twins_burst_ended) + RECOVERY_LIMIT;
+}
+
+/* The control's waits must not end because detour has recovered. */
+static void
+await_control(void)
+{
+    uint64_t until = now + RECOVERY_LIMIT;
+
+    EACH_VM(v) {
+        v->paused = true;
+    }
+    while (twins_note_waits() && now < until)
+        sleep_for(100 * MS);
 }
 
 static void *
@@ -211,5 +225,7 @@ judge_run(void *unused UNUSED)
         sleep_for(SECOND + (now - ended) / 16);
     while (!(judge_ignores & BIT(STUCK) && now > ended + QUIET) &&
            !has_recovered(recovery_is_overdue(ended)));
+    result->duration = now - STORY_START;
+    await_control();
     finish();
 }

@@ -24,7 +24,7 @@ extern struct result {
     enum finding finding; /* the first of the worst kind */
     char text[400];
     uint64_t hash, duration;
-    uint64_t longest[LUNS][HOSTS_MAX]; /* DETOUR stands for all of its LUNs */
+    uint64_t longest[LUNS][HOSTS_MAX]; /* by side, as frozen and stale */
     uint64_t frozen[LUNS][HOSTS_MAX];  /* time with a request over 2 s old */
     uint64_t spared_wait;              /* on the LUNs that no fault names */
     unsigned spared_failovers;
@@ -34,6 +34,7 @@ extern struct result {
     unsigned failovers, fences, own_fences, new_keys, resets;
     uint64_t fenced;       /* the set of hosts that another one has fenced */
     unsigned linux_resets; /* those of them that its error handler sent */
+    unsigned control_resets;
     unsigned reconnects;   /* connections that detour has closed */
     bool stale[LUNS];      /* an old write could land, whether allowed or not */
     unsigned alarms; /* how often status has not passed before any fault */
@@ -121,7 +122,7 @@ unsigned judge_count(uint64_t among, unsigned lun, enum event_kind e);
 void judge_command(const struct command *c);
 void judge_key(struct host *h, unsigned lun, uint64_t key);
 void judge_fence(struct host *by, struct host *victim, unsigned lun);
-void judge_reset(struct host *by);
+void judge_reset(const struct task *t);
 
 /* The current plugin's connections that carry requests. */
 void judge_session_opened(struct host *peer, const char *export_name);
@@ -137,25 +138,10 @@ uint64_t judge_carriers(const struct host *h);
 
 /* ---- waits.c ---- */
 
-/* waits_start - run the control, and measure its waits and the VMs'.
+/* waits_start - measure the waits of the VMs and of their twins.
  * waits_note - a request to that LUN has waited since then. */
 void waits_start(void);
 void waits_note(const struct host *h, unsigned lun, uint64_t began);
 extern uint64_t waits_since_ms; /* earlier waiting does not count */
-
-/* control_hurry - like the VMs, it sends a write just before this fault.
- * control_overwrites - the blocks of the host's earlier writes there are reused. */
-void control_hurry(const struct fault *f);
-void control_overwrites(const struct host *h);
-
-/* control_burst, control_slow_block - as vm_burst and vm_write_slow_block. */
-void control_burst(struct host *h, uint64_t until);
-void control_slow_block(struct host *h);
-/* When the last write of any such burst has completed; or 0. */
-extern uint64_t control_burst_ended;
-
-/* control_disturb - detour closes this connection, which the control shares.
- * The new login does not count as a wait of plain multipath. */
-void control_disturb(const struct path *p);
 
 #endif

@@ -11,18 +11,18 @@
 
 /* A host has two HBA ports.  With more paths, one port reaches both controllers. */
 struct adapter *
-adapter_of(const struct path *p, unsigned lun)
+adapter_of(const struct path *p)
 {
     static struct adapter adapters[HOSTS_MAX][PATHS_MAX][2];
     unsigned number = site_has_fc() && site.paths > 2 ? p->index / 2 : p->index;
 
-    return &adapters[p->host->index][number][lun == CONTROL];
+    return &adapters[p->host->index][number][p->side == CONTROL];
 }
 
 void
 adapter_await(const struct path *p)
 {
-    const struct adapter *a = adapter_of(p, DETOUR);
+    const struct adapter *a = adapter_of(p);
 
     while (adapter_is_stopped(a))
         wait_on(a, NEVER);
@@ -64,7 +64,7 @@ reset(struct path *p, const struct command *c)
 bool
 adapter_reset_lun(struct path *p, unsigned lun)
 {
-    struct adapter *a = adapter_of(p, DETOUR);
+    struct adapter *a = adapter_of(p);
     bool done;
 
     kernel_enter();
@@ -96,8 +96,8 @@ is_settled(struct path *p, unsigned lun)
 static void
 reset_hba(const struct path *failed)
 {
-    EACH_PATH(p, failed->host) {
-        if (adapter_of(p, DETOUR) != adapter_of(failed, DETOUR))
+    EACH_PATH_OF(p, failed->host, failed->side) {
+        if (adapter_of(p) != adapter_of(failed))
             continue;
         p->logged_in = false;
         path_break(p);
@@ -109,7 +109,7 @@ reset_hba(const struct path *failed)
 static bool
 reset_target(struct path *p)
 {
-    EACH_LUN(lun) {
+    EACH_LUN_OF(lun, p->side) {
         if (!reset(p, &(struct command){OP_RESET, lun, .by_kernel = true}))
             return false;
     }
@@ -123,8 +123,7 @@ recover_disk(struct path *p, unsigned lun)
     bool was_reset = false;
 
     for (unsigned step = 0; step < 2; step++) {
-        was_reset =
-            step == 0 || lun == CONTROL ? reset(p, &c) : reset_target(p);
+        was_reset = step == 0 ? reset(p, &c) : reset_target(p);
         if (was_reset && is_settled(p, lun))
             return;
     }
@@ -132,8 +131,7 @@ recover_disk(struct path *p, unsigned lun)
         reset_hba(p);
     if ((site_has_fc() || !was_reset) && is_settled(p, lun))
         return;
-    if (lun != CONTROL)
-        trace("error recovery takes %s offline", p->names[lun]);
+    path_trace(p, "error recovery takes %s offline", p->names[lun]);
     p->in_map[lun].offline = true;
 }
 
@@ -141,7 +139,7 @@ recover_disk(struct path *p, unsigned lun)
 void
 adapter_recover(struct path *p, unsigned lun)
 {
-    struct adapter *a = adapter_of(p, lun);
+    struct adapter *a = adapter_of(p);
 
     a->failed_paths[lun] |= BIT(p->index);
     if (a->failed++) {
@@ -150,12 +148,11 @@ adapter_recover(struct path *p, unsigned lun)
             wait_on(a, NEVER);
         return;
     }
-    if (lun != CONTROL)
-        trace("error recovery stops the adapter of %s", p->names[lun]);
+    path_trace(p, "error recovery stops the adapter of %s", p->names[lun]);
     while (a->failed < a->busy)
         wait_on(&a->busy, NEVER);
-    EACH_PATH(each, p->host) {
-        EACH_LUN_AND_CONTROL(n) {
+    EACH_PATH_OF(each, p->host, p->side) {
+        EACH_LUN_OF(n, p->side) {
             if (a->failed_paths[n] & BIT(each->index))
                 recover_disk(each, n);
         }

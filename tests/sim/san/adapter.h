@@ -1,9 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* A SCSI host of Linux: one iSCSI session, or an HBA port with all its paths.
- * Error recovery and resets stop all of it.
- *
- * The control has adapters of its own, so that detour's errors do not stop it.
- */
+ * Error recovery and resets stop all of it.  The control has adapters of its own. */
 #ifndef DETOUR_TESTS_SIM_SAN_ADAPTER_H
 #define DETOUR_TESTS_SIM_SAN_ADAPTER_H
 
@@ -18,8 +15,8 @@ struct adapter {
     bool resetting;              /* for SG_SCSI_RESET */
 };
 
-/* adapter_of - the one that carries the path's commands to that LUN. */
-struct adapter *adapter_of(const struct path *p, unsigned lun);
+/* adapter_of - the one that carries the path's commands. */
+struct adapter *adapter_of(const struct path *p);
 
 static inline bool
 adapter_is_stopped(const struct adapter *a)

@@ -10,7 +10,6 @@
 #include "tests/sim/vm.h"
 
 #define URING_CMD_DISCARD _IO(0x12, 0)
-#define ZEROES_PER_SECOND BIT(27) /* bytes, with load=zeroes */
 
 struct blockdev {
     struct file file;
@@ -46,6 +45,7 @@ submit(const struct file *f, struct command *c, int *lock)
     int error;
 
     c->lun = node_of(f).lun;
+    c->lot = vm_take_lot(c);
     if (c->op == OP_WRITE && current->host->view.readonly)
         return fail_with(EPERM);
     /* submit_bio_noacct() */
@@ -81,8 +81,7 @@ write_blocks(struct file *f, const void *from, size_t size, off_t at, int flags)
     struct command c = {OP_WRITE, .fua = flags & RWF_DSYNC,
                         .stamp = data_stamp((uint64_t)at, size, from)};
 
-    if (data_is_slow(&c.stamp))
-        c.work = vm_slow_time(&c.stamp);
+    c.work = vm_write_time(&c.stamp);
     return submit(f, &c, NULL) < 0 ? -1 : (ssize_t)size;
 }
 
@@ -91,8 +90,7 @@ zero_blocks(const struct file *f, uint64_t at, uint64_t size, int *lock)
 {
     struct command c = {OP_WRITE, .stamp = data_stamp(at, size, NULL)};
 
-    if (site.load == LOAD_ZEROES)
-        c.work = size * SECOND / ZEROES_PER_SECOND;
+    c.work = vm_zero_time(size);
     return submit(f, &c, lock);
 }
 

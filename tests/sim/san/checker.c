@@ -59,13 +59,14 @@ checker_run(void *path)
 {
     struct path *p = path;
     struct checker *c = checkers[p->host->index][p->index];
+    uint64_t lot = path_lot(p);
 
-    EACH_LUN_AND_CONTROL(lun) {
+    EACH_LUN_OF(lun, p->side) {
         c[lun] = (struct checker){.path = p, .lun = lun};
     }
-    sleep_for(dice(site.polling_s) * SECOND + dice(SECOND));
-    for (unsigned round = dice(MAX_POLLING);; round++) {
-        EACH_LUN_AND_CONTROL(lun) {
+    sleep_for(dice_by(&lot, site.polling_s * SECOND));
+    for (unsigned round = dice_by(&lot, MAX_POLLING);; round++) {
+        EACH_LUN_OF(lun, p->side) {
             check(&c[lun], round % MAX_POLLING == 0);
         }
         sleep_for(site.polling_s * SECOND);

@@ -6,17 +6,24 @@
 #include "tests/array/reserve.h"
 #include "tests/sim/judge/data.h"
 
-/* detour's LUNs count from 0.  The control is one more behind the same sessions,
- * without detour. */
+/* The two sides, each named by its first LUN.  The control has a copy of each LUN and
+ * path, without detour. */
 enum {
     DETOUR,
     CONTROL = LUNS_MAX,
-    LUNS
+    LUNS = 2 * LUNS_MAX
 };
 
+static inline unsigned
+side_of(unsigned lun)
+{
+    return lun < CONTROL ? DETOUR : CONTROL;
+}
+
 #define EACH_LUN(n) for (unsigned n = 0; n < site.luns; n++)
-#define EACH_LUN_AND_CONTROL(n)                                                \
-    for (unsigned n = 0; n < LUNS; n = n + 1 == site.luns ? CONTROL : n + 1)
+#define EACH_SIDE(s) for (unsigned s = DETOUR; s < LUNS; s += LUNS_MAX)
+#define EACH_LUN_OF(n, side)                                                   \
+    for (unsigned n = side; n < (side) + site.luns; n++)
 
 enum op {
     OP_READ,
@@ -70,6 +77,7 @@ struct command {
     enum op op;
     unsigned lun;
     uint64_t id; /* shared by the copies of one request; 0: passthrough */
+    uint64_t lot; /* of a VM's request, the same on both sides; else 0 */
     uint64_t began;
     uint64_t work;  /* the time that it takes beyond the latency */
     bool by_kernel; /* from error recovery or multipathd, not from detour */

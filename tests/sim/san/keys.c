@@ -34,7 +34,7 @@ keys_leave_behind(const struct path *p)
 {
     uint32_t old = keys_nexus(p) + (p->connection + 1) * NEXUSES;
 
-    EACH_LUN(lun) {
+    EACH_LUN_OF(lun, p->side) {
         struct reserve *r = &reservations[lun];
 
         for (struct reserve_entry *e = r->entries; e < r->entries + r->n; e++)
@@ -158,10 +158,9 @@ keys_execute(const struct task *t)
     uint64_t began = now;
 
     if (t->command.op == OP_RESET) {
-        trace("ARRAY %s %s: LUN RESET%s", p->host->name, task_disk(t),
-              t->command.by_kernel ? " by Linux" : "");
-        result->linux_resets += t->command.by_kernel;
-        judge_reset(p->host);
+        path_trace(p, "ARRAY %s %s: LUN RESET%s", p->host->name, task_disk(t),
+                   t->command.by_kernel ? " by Linux" : "");
+        judge_reset(t);
         report_reset(lun);
         array_abort(t, NULL);
     } else {
@@ -174,9 +173,9 @@ keys_execute(const struct task *t)
             outcome = INTERNAL_ERROR;
     }
     if (outcome != GOOD || now > began + MS)
-        trace("ARRAY %s %s: that has %s", p->host->name, task_disk(t),
-              outcome == GOOD       ? "completed"
-              : outcome == CONFLICT ? "met a conflict"
-                                    : "failed");
+        path_trace(p, "ARRAY %s %s: that has %s", p->host->name, task_disk(t),
+                   outcome == GOOD       ? "completed"
+                   : outcome == CONFLICT ? "met a conflict"
+                                         : "failed");
     return outcome;
 }

@@ -1,18 +1,15 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
-/* An array under load.  Each LUN has a task set and a QoS limit of its own, so
- * that the control takes nothing from detour's LUNs. */
+/* An array under load.  Each LUN has a task set and a QoS limit of its own. */
 #include "tests/sim/san/array.h"
 
 /* A path that has no command in the task set is granted one. */
 static bool
 is_task_set_full(const struct task *t)
 {
-    const struct tasks *list =
-        t->command.lun == CONTROL ? &control_tasks : &tasks;
     const struct task *other;
     unsigned all = 0, own = 0;
 
-    TAILQ_FOREACH(other, list, entry)
+    TAILQ_FOREACH(other, tasks_of(t->path), entry)
         if (other->command.lun == t->command.lun && other->admitted &&
             !other->ended) {
             all++;
@@ -50,7 +47,7 @@ time_until_turn(const struct task *t)
 }
 
 uint64_t
-load_delay(const struct task *t)
+load_delay(struct task *t)
 {
     bool heavy = task_suffers(t, HEAVY) || task_suffers(t, OVERLOAD);
     uint64_t time = 0;
@@ -60,7 +57,7 @@ load_delay(const struct task *t)
     if (t->command.op > OP_WRITE)
         return 0;
     if ((heavy && t->command.op == OP_WRITE) ||
-        (task_suffers(t, TAIL) && one_in(site.tail_in)))
+        (task_suffers(t, TAIL) && dice_by(&t->lot, site.tail_in) == 0))
         time += site.slow_ms * MS;
     if (task_suffers(t, THROTTLE))
         time += time_until_turn(t);

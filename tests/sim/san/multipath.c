@@ -28,9 +28,7 @@ multipath_set(struct path *p, unsigned lun, bool failed)
     p->in_map[lun].failed = failed;
     p->in_map[lun].failures += failed;
     wake(p->host);
-    if (lun == CONTROL)
-        return;
-    trace("dm %s %s", failed ? "fails" : "reinstates", p->names[lun]);
+    path_trace(p, "dm %s %s", failed ? "fails" : "reinstates", p->names[lun]);
     uevent_send(p, lun, failed ? UEVENT_PATH_FAILED : UEVENT_PATH_REINSTATED);
 }
 
@@ -43,8 +41,19 @@ is_usable(const struct path *p, unsigned lun)
     return p->state != PATH_ABSENT && !p->in_map[lun].failed;
 }
 
+/* Between equal paths, service-time takes turns.  A VM's requests have their own turns,
+ * so that detour's probes do not send them over other paths than the control's. */
+static uint64_t
+turn_of(const struct path *p, unsigned lun, uint64_t lot)
+{
+    if (lot && site.selector == SERVICE_TIME)
+        return (lot + p->index) % site.paths;
+    return p->in_map[lun].turn;
+}
+
 static bool
-is_better(const struct path *p, const struct path *than, unsigned lun)
+is_better(const struct path *p, const struct path *than, unsigned lun,
+          uint64_t lot)
 {
     if (array_is_optimized(p) != array_is_optimized(than))
         return array_is_optimized(p);
@@ -53,17 +62,17 @@ is_better(const struct path *p, const struct path *than, unsigned lun)
     if (site.selector == SERVICE_TIME &&
         p->in_map[lun].in_flight != than->in_map[lun].in_flight)
         return p->in_map[lun].in_flight < than->in_map[lun].in_flight;
-    return p->in_map[lun].turn < than->in_map[lun].turn;
+    return turn_of(p, lun, lot) < turn_of(than, lun, lot);
 }
 
 struct path *
-multipath_choose(struct host *h, unsigned lun)
+multipath_choose(struct host *h, unsigned lun, uint64_t lot)
 {
     static uint64_t turn;
     struct path *best = NULL;
 
-    EACH_PATH(p, h) {
-        if (is_usable(p, lun) && (!best || is_better(p, best, lun)))
+    EACH_PATH_OF(p, h, side_of(lun)) {
+        if (is_usable(p, lun) && (!best || is_better(p, best, lun, lot)))
             best = p;
     }
     if (best)
@@ -74,17 +83,19 @@ multipath_choose(struct host *h, unsigned lun)
 static bool
 queues(struct host *h, unsigned lun)
 {
+    if (side_of(lun) == CONTROL)
+        return true;
     EACH_PATH(p, h) {
         if (site.transport == NVME &&
             (p->state == PATH_RUNNING || p->state == PATH_BLOCKED))
             return true;
     }
-    return lun == CONTROL;
+    return false;
 }
 
 /* dm takes a request back from a disk without room, and chooses again. */
 static struct path *
-await_room(struct host *h, unsigned lun)
+await_room(struct host *h, unsigned lun, uint64_t lot)
 {
     struct line *l = &lines[h->index][lun];
     unsigned number = l->next++, tries = 0;
@@ -92,7 +103,8 @@ await_room(struct host *h, unsigned lun)
 
     while (l->first != number)
         wait_on(&l->places[number % sizeof l->places], NEVER);
-    while ((p = multipath_choose(h, lun)) && !queue_has_room(p, lun))
+    while ((p = multipath_choose(h, lun, lot ? lot + tries : 0)) &&
+           !queue_has_room(p, lun))
         if (++tries % site.paths == 0)
             wait_on(queue_news(h, lun), now + REQUEUE_DELAY);
     wake(&l->places[++l->first % sizeof l->places]);
@@ -103,8 +115,9 @@ static int
 try_paths(struct host *h, struct command *c)
 {
     for (int error = EIO;;) {
-        struct path *p = site.transport == SCSI ? await_room(h, c->lun)
-                                                : multipath_choose(h, c->lun);
+        struct path *p = site.transport == SCSI
+                             ? await_room(h, c->lun, c->lot)
+                             : multipath_choose(h, c->lun, c->lot);
         enum outcome outcome;
 
         if (!p && !queues(h, c->lun))
@@ -144,7 +157,7 @@ multipath_execute(struct host *h, struct command *c)
     c->id = ++id;
     c->began = now;
     error = try_paths(h, c);
-    if (c->lun != CONTROL)
+    if (side_of(c->lun) == DETOUR)
         judge_returned(h, c, error);
     return error;
 }

@@ -308,7 +308,7 @@ sg_io(struct node d, struct sg_io_hdr *h)
 static int
 sg_reset(struct node d, int what)
 {
-    if (adapter_is_stopped(adapter_of(d.path, d.lun)))
+    if (adapter_is_stopped(adapter_of(d.path)))
         return fail_with(EAGAIN);
     return what == SG_SCSI_RESET_NOTHING || adapter_reset_lun(d.path, d.lun)
                ? 0
@@ -334,7 +334,7 @@ passthrough_ioctl(struct node d, unsigned long request, void *arg)
 {
     bool nvme = site.transport == NVME;
 
-    d.path = d.path ?: multipath_choose(current->host, d.lun);
+    d.path = d.path ?: multipath_choose(current->host, d.lun, 0);
     if (!d.path)
         return fail_with(nvme ? EWOULDBLOCK : EIO);
     if (_IOC_TYPE(request) == 'p')

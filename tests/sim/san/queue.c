@@ -33,16 +33,10 @@ queue_of(const struct path *p, unsigned lun)
     return &queues[p->host->index][p->index][lun];
 }
 
-static bool
-are_siblings(unsigned lun, unsigned other)
-{
-    return (lun == CONTROL) == (other == CONTROL);
-}
-
 void
 queue_boot(const struct path *p)
 {
-    EACH_LUN_AND_CONTROL(lun) {
+    EACH_LUN_OF(lun, p->side) {
         *queue_of(p, lun) = (struct queue){
             .depth = site.transport == NVME ? NVME_TAGS : site.queue_depth};
     }
@@ -51,7 +45,7 @@ queue_boot(const struct path *p)
 const void *
 queue_news(const struct host *h, unsigned lun)
 {
-    return queue_of(h->paths, lun == CONTROL ? CONTROL : DETOUR);
+    return queue_of(h->paths, side_of(lun));
 }
 
 bool
@@ -62,15 +56,14 @@ queue_has_room(const struct path *p, unsigned lun)
     unsigned tags = iscsi ? ISCSI_TAGS : site_has_fc() ? FC_TAGS : NVME_TAGS;
     unsigned active = 1;
 
-    EACH_LUN(other) {
-        active += other != (lun == CONTROL ? DETOUR : lun) &&
-                  now < queue_of(p, other)->active_until;
+    EACH_LUN_OF(other, p->side) {
+        active += other != lun && now < queue_of(p, other)->active_until;
     }
     if (q->pushed_back && q->commands > 0)
         return false;
     return q->commands < q->depth &&
            q->commands < MAX(howmany(tags, active), LEAST_SHARE) &&
-           adapter_of(p, lun)->busy < (iscsi ? MIN(tags, site.window) : tags);
+           adapter_of(p)->busy < (iscsi ? MIN(tags, site.window) : tags);
 }
 
 void
@@ -109,8 +102,8 @@ queue_leave(const struct path *p, const struct command *c, enum outcome o)
     q->commands--;
     q->pushed_back = is_pushback(o);
     q->sectors += ends_request(o) && c->id && c->op <= OP_WRITE;
-    EACH_LUN_AND_CONTROL(other) {
-        if (o == TASK_SET_FULL && are_siblings(c->lun, other))
+    EACH_LUN_OF(other, p->side) {
+        if (o == TASK_SET_FULL)
             lower_depth(queue_of(p, other));
     }
     if (o == GOOD && q->last_full && q->depth < site.queue_depth &&
@@ -131,7 +124,7 @@ in_flight(const struct path *p, unsigned lun, bool only_requests)
     unsigned n = 0;
     struct task *t;
 
-    TAILQ_FOREACH(t, &tasks, entry)
+    TAILQ_FOREACH(t, tasks_of(p), entry)
         n += t->path == p && t->command.lun == lun && task_is_connected(t) &&
              (only_requests ? t->command.id != 0 : t->command.op != OP_RESET);
     return n;
@@ -154,7 +147,7 @@ counters_add(const struct task *t)
 {
     struct queue *q = queue_of(t->path, t->command.lun);
 
-    if (t->command.lun == CONTROL || !task_is_connected(t))
+    if (!task_is_connected(t))
         return;
     q->answers++;
     q->errors += t->answered && t->outcome != GOOD;

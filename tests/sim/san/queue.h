@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /* The queue of a SCSI disk or of a namespace's path: its limits and its counters.
- * detour's LUNs share their adapter's tags.  The control has its own, and as
- * large a share as the first LUN. */
+ * A path's LUNs share their adapter's tags. */
 #ifndef DETOUR_TESTS_SIM_SAN_QUEUE_H
 #define DETOUR_TESTS_SIM_SAN_QUEUE_H
 

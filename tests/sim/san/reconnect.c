@@ -26,7 +26,6 @@ REPLACE(int, connection_close, const char *disk, unsigned port)
     if (port != __wrap_connection_port(disk) || !blockdev_find(disk, &d))
         return -ESTALE;
     result->reconnects++;
-    control_disturb(d.path);
     d.path->broken = true;
     wake(d.path);
     return 0;

@@ -54,14 +54,11 @@ time_out(struct task *t, bool again)
 {
     struct path *p = t->path;
 
-    if (t->command.lun != CONTROL)
-        trace("a command on %s has timed out", task_disk(t));
+    path_trace(p, "a command on %s has timed out", task_disk(t));
     if (site.transport == NVME) {
         path_break(p);
     } else if (again || !try_abort(t)) {
         adapter_recover(p, t->command.lun);
-        if (t->command.lun == CONTROL && task_is_connected(t))
-            array_abort_task(t); /* its resets are only timed */
     }
     return task_is_connected(t) ? TIMED_OUT : DISRUPTED;
 }
@@ -69,7 +66,7 @@ time_out(struct task *t, bool again)
 static void
 await_dispatch(struct path *p, unsigned lun)
 {
-    const struct adapter *a = adapter_of(p, lun);
+    const struct adapter *a = adapter_of(p);
 
     while (!path_is_offline(p, lun)) {
         if (site.transport == SCSI &&
@@ -86,7 +83,7 @@ await_dispatch(struct path *p, unsigned lun)
 static enum outcome
 send_once(struct path *p, struct command *c, bool has_timed_out)
 {
-    struct adapter *a = adapter_of(p, c->lun);
+    struct adapter *a = adapter_of(p);
     enum outcome outcome = DISRUPTED;
     struct task *t;
 
@@ -101,7 +98,7 @@ send_once(struct path *p, struct command *c, bool has_timed_out)
     } else if (task_is_connected(t)) {
         outcome = t->outcome;
         *c = t->command;
-        p->heard = now;
+        path_hear(p);
     }
     if (outcome == DISRUPTED)
         counters_add_error(p, c->lun);
@@ -126,6 +123,8 @@ path_execute(struct path *p, struct command *c, unsigned retries)
                        (o == TIMED_OUT && c->id) || is_attention(o);
 
         has_timed_out |= o == TIMED_OUT;
+        if (c->lot) /* each try has its own luck */
+            c->lot += BIT(32);
         if (is_pushback(o) && now >= too_old)
             return TIMED_OUT;
         if (is_pushback(o))

@@ -18,6 +18,8 @@ uevent_send(const struct path *p, unsigned lun, enum uevent_kind kind)
     struct uevent e = {.kind = kind};
     struct uevents *u;
 
+    if (p->side == CONTROL)
+        return;
     snprintf(e.name, sizeof e.name, "%s", map_name(lun));
     e.connected = kind == UEVENT_NVME;
     if (e.connected)

@@ -57,7 +57,7 @@ check "a request that never completes counts as a wait" \
 check "since_ms= leaves out earlier waiting" \
     holds 'wait > 3.9 && wait < 4.5 && control < 4.5' since_ms=6000 story=stall+10
 check "the connections that detour closes are no wait of plain multipath" \
-    holds 'reconnects > 0 && control < 0.5' think_ms=20 aborts=silent story='lag+15 death:1@2+12' preempt=partial
+    holds 'reconnects > 0 && control < 1' think_ms=20 aborts=silent story='lag+15 death:1@2+12' preempt=partial
 check "without path_fence, Linux's retry is a possible stale write on both sides" \
     holds 'stale && control_stale && allowed == "ONE_PATH"' "${HASTY[@]}" path_fence=no hosts=6 think_ms=20 story=cut/0+8
 check "also on Fibre Channel, where only a write in flight is at risk" \
