@@ -9,11 +9,14 @@ ROWS = {
     "answered-fc": "initiator=fc",
     "silent": "aborts=silent",
     "silent-fc": "aborts=silent initiator=fc",
-    "scst": "aborts=silent pr_order=exclusive abort_ms=15000",
-    "lio": "preempt=partial",
+    "scst": "aborts=silent pr_order=exclusive abort_waits=disk",
+    "lio": "preempt=partial abort_waits=disk",
     "nvme": "transport=nvme",
     "slow-keys": "pr_ms=300 pr_in_ms=20 pr_order=serial",
     "unproven": "proven=no",
+    "resets-silent-fc": "aborts=silent preempt=partial initiator=fc",
+    "unproven-resets": "aborts=silent preempt=refused proven=no",
+    "unproven-blocks": "pr_order=exclusive abort_waits=disk proven=no",
 }
 SETS = {
     "single": "one event in a healthy cluster",
@@ -22,6 +25,7 @@ SETS = {
     "busy": "load alone, and one event under load",
     "links": "lasting faults of a link that stays up",
     "slow": "a slow block, or a QoS limit that all hosts share",
+    "brisk": "one event, with two plugins and 400 requests a second on each host",
 }
 SIZES = (3, 8, 32)
 
@@ -62,13 +66,12 @@ DEGRADED = [
 LOADS = [
     "burst:1+1", "luns=4 burst:1%1+1", "luns=2 window=32 burst:1%2+1", "luns=2 heavy+20",
     "overload+20", "luns=3 overload+20", "depth=16 tail+30", "luns=3 tail+30",
-    "slow_ms=1 throttle:1+15 burst:1+5",
+    "slow_ms=1 depth=1 throttle:1+15 burst:1+5",
 ]
 # Each event strikes 5 s into one of these.
 BACKGROUNDS = ["luns=2 tail+20", "luns=2 overload+20", "luns=2 burst:1%1@4+1"]
 UNDER_LOAD = [*SINGLE, "stall:1%1+3", "reject:1+15", "lossy:1+15"]
 
-# Each host sends as many requests as its control, unless a story has another think_ms.
 ONE_HOST = [
     # one link
     "lossy:1/0+300", "think_ms=1000 loss=20 lossy:1/0+120", "lose:1/0+120",
@@ -88,6 +91,15 @@ SLOW = [
     "lun_qos=yes iops=40 slow_ms=1 since_ms=30000 throttle+40 burst:1@2+3",
 ]
 
+# Each second is expensive here, so the faults are short and the failback is early.
+BRISK = ["think_ms=5 plugins=2 failback_s=2 " + story for story in [
+    "cut:1+3", "drop/0+6", "kill-plugin:1",
+    # Both plugins must fence their peer.
+    "since_ms=1000 redirect:1+4 death:PEER@1+3",
+    # The queues are full when the paths stop responding.
+    "slow_ms=200 since_ms=2500 burst:1+3 stall:1@2.5+6",
+]]
+
 DRAWN = ["disaster"] * 4 + ["day"] * 3 + ["hard", "lasting", "recurring"]
 
 # How many runs a row has.  A host costs more CPU time in a large cluster.
@@ -98,6 +110,7 @@ RUNS = {
     ("busy", 3): len(LOADS) + len(UNDER_LOAD),
     ("links", 3): len(LINKS),
     ("slow", 3): len(SLOW),
+    ("brisk", 3): len(BRISK),
 }
 
 
@@ -135,6 +148,8 @@ def stories_of(name: str, hosts: int) -> list[tuple[str, float]]:
         return [(story, 0) for story in LINKS]
     if name == "slow":
         return [(story, 0) for story in SLOW]
+    if name == "brisk":
+        return [(story, 0) for story in BRISK]
     if name == "busy":
         events = [BACKGROUNDS[i % len(BACKGROUNDS)] + " " + delayed(event, 5) for i, event in enumerate(UNDER_LOAD)]
         return [(story, 0) for story in LOADS + events]

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from plan import Run
 
-FORMAT = 1
+FORMAT = 2
 Report = dict[str, str]  # the simulator's fields
 
 

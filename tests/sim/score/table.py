@@ -21,7 +21,8 @@ Each host's longest wait is compared with its own control, plain multipath.  Num
   spared       a LUN that the faults of single LUNs leave out waits that long
   moved        there is a failover or a closed connection
 A host is frozen while a request is over 2 s old.  That time is summed for the worst host that a fault names, and the worst other.
-The mean is that of each run's longest wait, in seconds.  Failovers, fences, closed connections and resets are sums."""
+The mean is that of each run's longest wait, in seconds.  Failovers, fences, closed connections and resets are sums.
+Linux's error handler resets the LUN on detour's side (Linux) and on the control's (plain)."""
 
 
 def pairs(report: Report) -> list[tuple[float, float]]:
@@ -60,6 +61,7 @@ COLUMNS: list[tuple[str, str, Callable[[Report], float]]] = [
     ("", "closed", lambda r: int(r["reconnects"])),
     ("resets by", "detour", lambda r: int(r["resets"]) - int(r["linux_resets"])),
     ("resets by", "Linux", lambda r: int(r["linux_resets"])),
+    ("resets by", "plain", lambda r: int(r["control_resets"])),
     ("stale", "detour", lambda r: int(r["stale"])),
     ("stale", "plain", lambda r: int(r["control_stale"])),
     ("spared", ">5s", lambda r: float(r.get("spared_wait", 0)) > NOTICEABLE_S),
