@@ -72,6 +72,8 @@ load_stall() {
 # expect_stall HOST WINDOW LIMIT_MS - closes the window; a check of its stall.
 # Times are judged in the demo and the benchmarks; on a loaded machine a script
 # forgives LAB_SLACK (4) times the limit, which still tells a stall from a hang.
+# 1500 allows for the 1 s timers, but for none of 10 s.  A tighter limit belongs in
+# a story, unless the simulator lacks its subject; then the script needs "idle".
 expect_stall() {
     local begun
     begun=$(load_value "$1" "$2" ms)

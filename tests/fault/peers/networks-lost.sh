@@ -59,7 +59,7 @@ done
 load_mark a islands-seen
 check "a knows that nobody stands by" eventually nobody_ready
 expect_io a
-expect_stall a islands-seen 150
+expect_stall a islands-seen 1500
 for h in "${LAB_HOSTS[@]}"; do
     is "$h is local" "$(route_of "$h")" local
 done

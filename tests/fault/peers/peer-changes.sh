@@ -5,9 +5,9 @@
 #
 # Goal: whoever serves may be restarted at any time, and whoever loses the SAN
 # hands its guests on at once; nobody is ever redirected to a host without
-# paths, not even by order.
+# paths, not even by order.  sim-switches.sh limits the planned pauses.
 # Timeline: a is redirected; its peer's proxy is stopped and started anew, as an
-# upgrade does: <= 200 ms the other one serves; that one loses its own paths:
+# upgrade does: the other one serves; that one loses its own paths:
 # <= 2.2 s the first serves again, both of them.  b has lost its paths: an order
 # to a to go to b does nothing, or brings it elsewhere.
 
@@ -40,7 +40,7 @@ stop_proxy "$p"
 start_proxy "$p"
 check "the other one than $p serves" eventually other_peer "$p"
 expect_io a
-expect_stall a upgraded 200
+expect_stall a upgraded 1500
 check "$p serves again" eventually proxy_is "$p" serving
 check "and stands by" eventually peer_serves a "$p"
 
@@ -81,7 +81,7 @@ check_fails "an order to go there is refused" "b is not ready" \
 check "an order does not bring a to b" not_with_b
 expect_io a
 is "b has no guest" "$(field proxy-b '.luns[0].sessions | length')" 0
-expect_stall a chain 200
+expect_stall a chain 1500
 check "a returns" ctl a return disk
 expect_route a local
 heal_paths b

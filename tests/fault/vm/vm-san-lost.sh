@@ -5,8 +5,8 @@
 #
 # Goal: the guest sees a pause and nothing else: no I/O error, no hung task, a
 # clean file system, every byte right.
-# Timeline: both paths of a answer with resets: <= 200 ms pause; they come back:
-# <= 200 ms when the route returns by itself; both swallow everything: <= 1 s until
+# Timeline: both paths of a answer with resets: <= 200 ms pause; they come back,
+# and the route returns by itself; both swallow everything: <= 1 s until
 # a probe is overdue, <= 1.5 s pause; they come back.
 
 # shellcheck source=tests/lib/lab.sh
@@ -27,26 +27,26 @@ vm_mark 1 resets
 reset_path a 1
 reset_path a 2
 expect_route a "redirected *"
-vm_expect_io 1 5000
+vm_expect_io 1 "$PATIENCE_MS"
 vm_expect_stall 1 resets 500
 
 vm_mark 1 return
 heal_paths a
 expect_route a local
-vm_expect_io 1 5000
-vm_expect_stall 1 return 500
+vm_expect_io 1 "$PATIENCE_MS"
+vm_expect_stall 1 return 1500
 
 vm_mark 1 silence
 black_hole a
 expect_route a "redirected *"
-vm_expect_io 1 5000
+vm_expect_io 1 "$PATIENCE_MS"
 vm_expect_stall 1 silence 1500
 
 vm_mark 1 return-again
 heal_paths a
 expect_route a local
-vm_expect_io 1 5000
-vm_expect_stall 1 return-again 500
+vm_expect_io 1 "$PATIENCE_MS"
+vm_expect_stall 1 return-again 1500
 
 vm_end 1 a b
 expect_no_error b
