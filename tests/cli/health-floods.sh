@@ -3,7 +3,8 @@
 # tier: faults; needs: idle
 # Seven peers send answers with long texts or many elements.  detour-health keeps
 # serving its pages, within the memory of its unit.  Its plugin must send 4 MB within
-# the 1 s that detour-health waits, so the machine must be idle.
+# the 1 s that detour-health waits, so that program's clock is slowed.  Sanitizers forbid
+# that, and need an idle machine.
 set -u
 
 TOP=$(realpath "$(dirname "$0")/../..")
@@ -18,7 +19,10 @@ plugin h1 vm1 a local
 proxy h1
 start h1 plugin-vm1-a
 start h1 proxy
-start_health h1
+slowed=(env "SLOW_CLOCK=4 $EPOCHSECONDS" "LD_PRELOAD=$BUILD/tests/tools/slowclock.so")
+[[ ! ${SANITIZE-} ]] || slowed=()
+PATIENCE_MS=$((4 * PATIENCE_MS))
+start_health h1 "${slowed[@]}"
 eventually get h1 /status
 cp "$dir/body" "$dir/own"
 start_peers 8

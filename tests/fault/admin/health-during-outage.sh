@@ -25,12 +25,12 @@ says() {
     ask "$1" "$2" | jq -e "$3"
 }
 
-# told NAME MS HOST PATH JQ-FILTER - one line of TAP.
+# told NAME MS HOST PATH JQ-FILTER - one line of TAP.  A late answer is a missed time limit.
 told() {
     local begin
     begin=$(now_ms)
-    if within "$2" says "$3" "$4" "$5"; then
-        pass "$1 (after $(($(now_ms) - begin)) of $2 ms)"
+    if eventually says "$3" "$4" "$5"; then
+        at_most "$1" $(($(now_ms) - begin)) "$2"
     else
         fail "$1" "$(ask "$3" "$4" | jq -c "${6:-.luns, .output}")"
     fi
