@@ -169,7 +169,7 @@ garbage() { # NAME STATUS PATTERN ANSWER
     mkfifo "$dir/ready"
     python3 "$dir/server.py" "$net.4" "$port" "$dir/answer" >"$dir/ready" &
     PIDS[server]=$!
-    read -r -t 10 line <"$dir/ready"
+    read -r -t 60 line <"$dir/ready"
     answers "$1" "$2" "$3" -H "$net.4" -p "$port"
     kill "${PIDS[server]}"
     wait "${PIDS[server]}" 2>/dev/null

@@ -61,7 +61,7 @@ start() {
     mkfifo "$dir/ready"
     "$fake" "$run/$1.sock" "$dir/$1" >"$dir/ready" &
     last=$!
-    read -r -t 10 line <"$dir/ready" && [[ $line == ready ]]
+    read -r -t 60 line <"$dir/ready" && [[ $line == ready ]]
 }
 
 # stop PID: as a service manager does

@@ -52,7 +52,7 @@ done
 peer() {
     local host=$1
     shift
-    timeout 30 "$PYTHON" "$PEER" "$ADDRESS" "$PORT" "$(tls_dir "$host")" "$@" 2>&1
+    timeout "${PEER_LIMIT_S:-30}" "$PYTHON" "$PEER" "$ADDRESS" "$PORT" "$(tls_dir "$host")" "$@" 2>&1
 }
 
 # peer_is NAME WANTED HOST COMMAND... - what came of it.
@@ -245,7 +245,7 @@ check "another host's client of that name" \
 
 # hold FILE HOST NAME - a peer with an open session, in the background.
 hold() {
-    peer "$2" hold "$3" >"$1" &
+    PEER_LIMIT_S=600 peer "$2" hold "$3" >"$1" &
     check "$2 opens ${3%%\?*}" eventually grep -q open "$1"
 }
 

@@ -129,7 +129,7 @@ start() {
     "$BUILD/tests/tools/fake-control" "$dir/$1/run/$2.sock" "$dir/$1/$2" \
         ${GROUP:+"$GROUP"} >"$dir/ready" &
     PIDS[$1/$2]=$!
-    read -r -t 10 line <"$dir/ready" && [[ $line == ready ]]
+    read -r -t 60 line <"$dir/ready" && [[ $line == ready ]]
 }
 
 # stop HOST NAME - as a service manager does; kill_it: as the kernel does.

@@ -49,7 +49,7 @@ fence_while_held(int halfway)
     struct hang g;
     struct host a;
     struct host b;
-    struct fencing f = {.by = &b, .deadline_ms = soon(), .result = 1};
+    struct fencing f = {.by = &b, .result = 1};
     pthread_t thread;
 
     if (access(tool, X_OK) != 0)
@@ -62,6 +62,7 @@ fence_while_held(int halfway)
         assert_int_equal(lun_fence(b.lun, 1, clock_ms() + 500), -ETIMEDOUT);
         assert_int_equal(keys_over(32, 1), 0);
     }
+    f.deadline_ms = soon();
     pthread_create(&thread, NULL, fence_host_1, &f);
     usleep(500000);
     assert_int_equal(f.result, 1);
