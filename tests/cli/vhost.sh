@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick; needs: namespaces
+# tier: faults; needs: namespaces
 # vhost=PATH, with a scripted VM.  tests/fault/vm/libvirt-vhost.sh has a real one.
 
 # shellcheck source=tests/lib/lab.sh

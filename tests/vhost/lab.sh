@@ -50,3 +50,10 @@ table() {
 start_proxy a
 start_proxy b
 start_plugin b
+
+restart_keeper() {
+    lab_kill keeper-a-vm KILL
+    check "the plugin notices that its keeper has died" eventually vhost_is keeper false
+    start_keeper a
+    check "and finds the next one" eventually vhost_is keeper true
+}
