@@ -54,5 +54,5 @@ ifeq ($(findstring thread,$(SANITIZE)),)
 SIM_GOALS := $(foreach g,check check-faults check-all fault,\
 	       $(if $(filter tests/fault/search/sim%,$(TESTS_$(g))),$(g)))
 $(SIM_GOALS): simulator
-check check-all: export MAKE_SIMULATOR := $(MAKE) --silent simulator
+check check-faults check-all: export MAKE_SIMULATOR := $(MAKE) --silent simulator
 endif
