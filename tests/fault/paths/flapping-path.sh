@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: long; needs: namespaces idle
+# tier: long; needs: namespaces
 # One path of two that comes and goes, silently: a bad cable.
 #
 # Goal: no error, no mismatch; each time it goes costs one pause of what was

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: long; needs: namespaces idle
+# tier: long; needs: namespaces
 # Both networks between the hosts are gone while I/O takes a detour.
 #
 # Goal: the I/O waits, nothing fails, and goes on by whichever way comes back

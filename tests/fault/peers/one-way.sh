@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: long; needs: namespaces idle
+# tier: long; needs: namespaces
 # Packets that are lost one way only, or now and then.
 #
 # Goal: half a path is no path and half a network no network; a command whose

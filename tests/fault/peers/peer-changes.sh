@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: long; needs: namespaces idle
+# tier: long; needs: namespaces
 # The serving peer is upgraded, and loses its own paths; and a chain is asked for.
 #
 # Goal: whoever serves may be restarted at any time, and whoever loses the SAN

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: faults; needs: namespaces idle
+# tier: faults; needs: namespaces
 # The peer that serves us goes away, each way there is.
 #
 # Goal: no error, no mismatch, no history that is impossible; the next peer takes

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: long; needs: namespaces idle
+# tier: long; needs: namespaces
 # Programs that stand still for a while and go on, as on a host that was
 # suspended, or whose scheduler had other plans.
 #
