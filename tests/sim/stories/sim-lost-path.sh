@@ -69,7 +69,7 @@ check "also on a LUN that is not reserved yet" \
 check "there, a slow peer's abort counts although the next peer has been asked" \
     holds '!stale && wait < 7.3' "${nvme[@]}" reserve=manual 'story=drop:1/0+8 busy:2+5 busy:3+8'
 check "and one abort serves all plugins of the host" \
-    holds '!stale && wait < 0.3' "${nvme[@]}" reserve=manual plugins=2 story=drop:2/0+5
+    holds '!stale && wait < 0.3' "${nvme[@]}" seeds=6 reserve=manual plugins=2 story=drop:2/0+5
 check "also if it falls silent, and the target breaks its bound" \
     holds '!stale && excess < 2' "${nvme[@]}" quiesce_s=60 story=cut/0+20
 check "a write that a peer carries is covered" \
