@@ -35,7 +35,7 @@ for array in preempt=partial preempt=refused; do
 done
 check "or if SCST would stop them all for its held writes" \
     holds "$STAYS && others < 1" "${site[@]}" aborts=silent pr_order=exclusive abort_ms=15000 story=hang:1+28
-status_says() { "$SIM" trace=2 "seed=$SIM_SEED" "${@:2}" | grep " ctl .*$1"; }
+status_says() { says " ctl .*$1" said "${@:2}"; }
 check "status says so, and names the remedy" \
     status_says 'a fence would stall every host.*multipathd fail path' "${site[@]}" think_ms=1000 depth=1 \
     aborts=silent pr_order=exclusive abort_ms=15000 story=hang:1+55
@@ -45,15 +45,11 @@ check "and the price of a redirect" \
 check "which a cheap fence does not have" \
     status_says 'meanwhile: detourctl redirect' "${site[@]}" think_ms=1000 depth=1 story=hang:1+55
 resets_drop=(think_ms=500 bulk=no initiator=fc aborts=silent preempt=refused)
-never_says() {
-    local said
-    said=$("$SIM" trace=2 "seed=$SIM_SEED" seeds=2 "${@:2}") && grep -q ' ctl ' <<<"$said" && ! grep -E "$1" <<<"$said"
-}
 check "hosts whose commands a fence has dropped blame no path of their own" \
-    never_says ' h[23] ctl .*(time out on path|fail path sd|optics|detourctl redirect)' "${resets_drop[@]}" think_ms=50 \
-    pr_ms=100 story=unplug:1+20
+    says ' h[23] ctl .*(time out on path|fail path sd|optics|detourctl redirect)' 'ctl_lines && !said' \
+    "${resets_drop[@]}" seeds=2 think_ms=50 pr_ms=100 story=unplug:1+20
 check "a path that does lose commands is named, also after its host's fence" \
-    grep -q ' h1 .*time out on path' <("$SIM" trace=2 "seed=$SIM_SEED" "${site[@]}" initiator=fc story=lose:1/0+70)
+    says ' h1 .*time out on path' said "${site[@]}" initiator=fc story=lose:1/0+70
 check "hosts whose commands a fence has dropped do not fail over in turn" \
     holds 'failovers <= 5' "${resets_drop[@]}" hosts=8 seeds=6 story=cut:1-4+20
 check "with open-iscsi, which ends dropped commands, two silent hosts fail over at once" \

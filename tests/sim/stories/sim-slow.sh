@@ -30,8 +30,8 @@ check "but a path that stops responding is still left" \
     story='slow-block:1+20 cut:1/0@340+20'
 check "a serving peer whose link does lose commands is left" \
     holds 'failovers >= 2 && h[1] < 25' "${site[@]}" initiator=fc think_ms=50 loss=30 story='unplug:1+70 lossy:2/0@2+60'
-tests_of_peers() { "$SIM" trace=1 "seed=$SIM_SEED" "$@" | grep -c 'a peer loses commands; test'; }
-is "only one peer is tested" "$(tests_of_peers "${site[@]}" hosts=4 story=slow-block:1+20)" 1
+check "only one peer is tested" \
+    says 'a peer loses commands; test' 'said == 1' "${site[@]}" hosts=4 story=slow-block:1+20
 
 for san in initiator=fc transport=nvme; do
     check "$san: a LUN with a QoS limit recovers from a burst" \

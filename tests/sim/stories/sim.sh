@@ -22,7 +22,7 @@ any_seeds=${SIM_SEEDS-} SIM_SEEDS='' small=(hosts=2 idle=100)
 check_fails "a story whose limit is too low fails" "^21 of 21 seeds miss" \
     holds 'wait < 0.5' hosts=2 bulk=no story=stall+1
 check_fails "so does one that every fourth seed misses, and it says how to repeat that" \
-    " story=calm seed=$((SIM_SEED + 4)) seeds=1 trace=1" holds "(seed - $SIM_SEED) % 4" "${small[@]}" story=calm
+    " story=calm seed=$((SIM_SEED + 4)) seeds=1\$" holds "(seed - $SIM_SEED) % 4" "${small[@]}" story=calm
 is "a rare miss passes, with a note" \
     "$(SIM_NOTES=1 holds "seed != $SIM_SEED" "${small[@]}" story=calm | sed -n 1p; echo "${PIPESTATUS[0]}")" \
     "# note: 1 of 21 seeds miss 'seed != $SIM_SEED':"$'\n0'
@@ -32,6 +32,8 @@ for demand in 'fences == 1' 'fences + own_fences >= 1' 'resets >= 1' 'start > 10
     check_fails "nor does a miss of $demand" "no retrial" holds "wait < 1 && $demand" story=calm
 done
 check_fails "nor does a broken hard rule" "^FAILED data" holds 1 seeds=200 without=fence story=cut:1+5
+check_fails "not even where the trace is searched" "^FAILED data" says FAULT said seeds=200 without=fence story=cut:1+5
+check "says counts the lines of each seed" says ' FAULT ' 'said == 2' seeds=2 "${small[@]}" 'story=calm calm@0.1'
 SIM_SEEDS=$any_seeds
 
 is "seeds repeat exactly" "$("$SIM" seeds=5 report=1)" "$("$SIM" seeds=5 report=1)"
