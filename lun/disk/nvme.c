@@ -39,29 +39,6 @@ is_controller(const char *name)
            name[4 + strspn(name + 4, "0123456789")] == '\0';
 }
 
-struct controller_names {
-    char (*names)[SYSFS_NAME_MAX];
-    size_t max, n;
-};
-
-static void
-take_name(const char *entry, void *opaque)
-{
-    struct controller_names *c = opaque;
-
-    if (is_controller(entry) && c->n++ < c->max)
-        strcpy(c->names[c->n - 1], entry);
-}
-
-size_t
-nvme_controllers(const char *name, char names[][SYSFS_NAME_MAX], size_t max)
-{
-    struct controller_names c = {.names = names, .max = max};
-
-    sysfs_each(name, "device", take_name, &c);
-    return c.n;
-}
-
 /* Is path one of head?  "nvme0c1n12" of "nvme0n12" */
 static bool
 is_path_of(const char *path, const char *head)
@@ -97,6 +74,7 @@ struct found {
     const char *head;
     struct nvme_path *paths, *now;
     size_t max, n;
+    bool all; /* also the controllers without a path */
 };
 
 static void
@@ -124,7 +102,7 @@ take_controller(const char *entry, void *opaque)
     snprintf(folder, sizeof folder, "device/%s", entry);
     f->now = &p;
     sysfs_each(f->head, folder, take_path, f);
-    if (!p.name[0])
+    if (!p.name[0] && !f->all)
         return;
     if (f->n < f->max) {
         read_path(f->head, &p);
@@ -137,6 +115,15 @@ size_t
 nvme_paths(const char *name, struct nvme_path *paths, size_t max)
 {
     struct found f = {.head = name, .paths = paths, .max = max};
+
+    sysfs_each(name, "device", take_controller, &f);
+    return f.n;
+}
+
+size_t
+nvme_controllers(const char *name, struct nvme_path *paths, size_t max)
+{
+    struct found f = {.head = name, .paths = paths, .max = max, .all = true};
 
     sysfs_each(name, "device", take_controller, &f);
     return f.n;

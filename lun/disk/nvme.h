@@ -37,16 +37,15 @@ bool nvme_is_head(const char *name);
  */
 size_t nvme_paths(const char *name, struct nvme_path *paths, size_t max);
 
-/* nvme_controllers - those of the subsystem of namespace head name.
+/* nvme_controllers - the same for all controllers of the subsystem.  One that has
+ * no path to the namespace has an empty name.
  *
- * Each of them can get a path at any time: Linux scans a controller's namespaces
- * after its last uevent, and sends none for a path.
+ * It can get a path at any time: Linux scans a controller's namespaces after its
+ * last uevent, and sends none for a path.
  *
- * returns: how many there are; max of them are stored
  * source:  nvme_start_ctrl() in drivers/nvme/host/core.c
  */
-size_t nvme_controllers(const char *name, char names[][SYSFS_NAME_MAX],
-                        size_t max);
+size_t nvme_controllers(const char *name, struct nvme_path *paths, size_t max);
 
 /* nvme_path_usable - would the kernel send I/O over it now? */
 bool nvme_path_usable(const struct nvme_path *p);

@@ -91,7 +91,7 @@ read_seconds(const char *disk, const char *folder, const char *name,
 
 static void
 add(struct controllers *c, const char *disk, const char *folder,
-    const char *name)
+    const struct nvme_path *path)
 {
     uint64_t kato_s = read_seconds(disk, folder, "kato", USUAL_KATO_S);
     uint64_t reconnect_s =
@@ -109,7 +109,8 @@ add(struct controllers *c, const char *disk, const char *folder,
     added->state_fd = sysfs_open(disk, attribute);
     if (added->state_fd < 0)
         return;
-    snprintf(added->name, sizeof added->name, "%s", name);
+    snprintf(added->name, sizeof added->name, "%s", path->controller);
+    added->has_path = path->name[0] != '\0';
     added->live = is_live(added->state_fd);
     added->connects = !added->live;
     c->kato_ms = MAX(c->kato_ms, kato_s ? kato_s * 1000 : CLOCK_NEVER);
@@ -121,20 +122,21 @@ add(struct controllers *c, const char *disk, const char *folder,
 static void
 add_disk(struct controllers *c, const char *disk)
 {
-    char names[LUN_PATH_MAX][SYSFS_NAME_MAX];
+    struct nvme_path paths[LUN_PATH_MAX];
     char text[SYSFS_NAME_MAX + 8];
 
     if (!nvme_is_head(disk)) {
-        snprintf(text, sizeof text, "%.*s", (int)strcspn(disk + 1, "n") + 1,
-                 disk);
-        add(c, disk, "device", text);
+        snprintf(paths->name, sizeof paths->name, "%s", disk);
+        snprintf(paths->controller, sizeof paths->controller, "%.*s",
+                 (int)strcspn(disk + 1, "n") + 1, disk);
+        add(c, disk, "device", paths);
         return;
     }
-    size_t n = MIN(nvme_controllers(disk, names, LUN_PATH_MAX), LUN_PATH_MAX);
+    size_t n = MIN(nvme_controllers(disk, paths, LUN_PATH_MAX), LUN_PATH_MAX);
 
     for (size_t i = 0; i < n; i++) {
-        snprintf(text, sizeof text, "device/%.*s", SYSFS_NAME_MAX, names[i]);
-        add(c, disk, text, names[i]);
+        snprintf(text, sizeof text, "device/%s", paths[i].controller);
+        add(c, disk, text, &paths[i]);
     }
 }
 
@@ -162,7 +164,8 @@ controllers_list(struct controllers *c, const struct block_slaves *disks)
     for (struct controller *each = now.list; each < now.list + now.n; each++) {
         const struct controller *old = find(c, each->name);
 
-        lost |= !each->live && (old ? old->live : c->n > 0);
+        /* A new one without a path is still making its first connection. */
+        lost |= !each->live && (old ? old->live : c->n > 0 && each->has_path);
         each->connects |= old && old->connects;
     }
     for (const struct controller *old = c->list; old < c->list + c->n; old++)

@@ -19,6 +19,7 @@ struct controllers {
         char name[SYSFS_NAME_MAX];
         int state_fd;
         bool live;
+        bool has_path; /* to the disk, when it was listed */
         bool connects; /* its next connection follows a loss that is known */
     } list[LUN_PATH_MAX];
 

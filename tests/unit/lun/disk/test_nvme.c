@@ -138,15 +138,16 @@ test_controller_given_up_takes_its_path_along(void **state)
 static void
 test_controller_without_a_path_is_listed(void **state)
 {
-    char names[2][SYSFS_NAME_MAX] = {};
+    struct nvme_path paths[3];
 
     (void)state;
     put_subsystem();
     fake_sysfs_put("class/block/nvme0n12/device/nvme3/state", "live");
     assert_int_equal(nvme_paths("nvme0n12", nullptr, 0), 2);
-    assert_int_equal(nvme_controllers("nvme0n12", names, 1), 3);
-    assert_int_equal(strlen(names[0]), strlen("nvme3"));
-    assert_string_equal(names[1], "");
+    assert_int_equal(nvme_controllers("nvme0n12", paths, 3), 3);
+    for (size_t i = 0; i < 3; i++)
+        assert_int_equal(strcmp(paths[i].controller, "nvme3") == 0,
+                         paths[i].name[0] == '\0');
 }
 
 /* They stand in the same folders as controllers and paths. */
