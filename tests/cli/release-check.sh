@@ -109,8 +109,8 @@ LIST=1 release_check >/dev/null
 is "their passes outlast a change of the product" "$(grep 'No pass' "$dir/out")" ""
 echo false >"$dir/fresh"
 is "a search that fails stops no other" "$(searches)" "1 fresh soak"
-release_check >/dev/null
-check "the release names that failure" grep '^failed in the step fresh' "$dir/out"
+is "but it stops the release" "$(release_check)" "1 first second seeds"
+check "which names that failure" grep '^failed in the step fresh' "$dir/out"
 check "and the search as lacking a pass" grep 'searches T="fresh"$' "$dir/out"
 
 change lun/io/b.c
