@@ -98,7 +98,8 @@ inherit(struct router *r, const char *name, bool unfenced)
     if (suspects_is_unreachable(&r->suspects, &who))
         log_error("lun %s: host %s may hold stale writes and cannot be fenced "
                   "or contacted, so I/O is blocked: configure it as a peer "
-                  "again, or power it off and run 'detourctl confirm-dead %s'",
+                  "again, or power it off, wait ten minutes, and run "
+                  "'detourctl confirm-dead %s'",
                   router_lun_name(r), name, name);
     else if (who.peer == SUSPECT_STRAY)
         log_warning("lun %s: host %s may hold stale writes and is no longer a "
