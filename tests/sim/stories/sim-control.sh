@@ -31,7 +31,7 @@ check "both sides meet the same slow commands" \
 check "and lose the same ones on one link" \
     holds "failovers || $same" "${site[@]}" seeds=8 think_ms=500 initiator=fc proven=no loss=4 story=lossy:1/0+0.2
 check "the control's wait goes on after the end of detour's run" \
-    holds 'seconds < 10 && control > 29.9' "${site[@]}" ignore=stuck think_ms=20 initiator=fc story=cut:1+2
+    holds 'seconds < 10 && control > 29.9' "${site[@]}" ignore=stuck think_ms=20 initiator=fc story=lose:1+2
 
 # Nothing of detour's
 check "the control does not wait for the logins after detour has closed a connection" \
