@@ -39,7 +39,7 @@ check "the control does not wait for the logins after detour has closed a connec
     story=death:1+8
 check "nor for the commands that detour's reset has dropped" \
     holds 'resets > 0 && others > 4 && others_control < 0.1 && !control_resets' "${site[@]}" hosts=4 initiator=fc \
-    aborts=silent preempt=partial story=death:1+3
+    aborts=silent preempt=partial story=death:1+8
 
 # Aborts and logins that wait for the disk
 scst=("${site[@]}" hosts=3 aborts=silent pr_order=exclusive abort_waits=disk)

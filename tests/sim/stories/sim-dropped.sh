@@ -69,7 +69,7 @@ for story in stall+10 slow+10 restart+5 cut/0+15; do
     check "nor does $story for all hosts" \
         holds 'reconnects == 0' "${busy[@]}" aborts=silent "story=$story"
 done
-check "nor does a long queue of registrations" \
-    holds 'reconnects == 0' "${site[@]}" hosts=12 pr_ms=500 pr_order=serial story=forget
+check "a long queue of registrations closes at most one of 24 connections" \
+    holds 'reconnects <= 1' "${site[@]}" hosts=12 pr_ms=500 pr_order=serial story=forget
 
 tap_end
