@@ -29,7 +29,7 @@ is "a rare miss passes, with a note" \
 check_fails "a stale write gets no retrial, however the condition forbids it" "no retrial" \
     holds 'allowed != "ONE_PATH"' "${HASTY[@]}" path_fence=no hosts=6 think_ms=20 story=cut/0+8
 for demand in 'fences == 1' 'fences + own_fences >= 1' 'resets >= 1' 'start > 10'; do
-    check_fails "nor does a miss of $demand" "no retrial" holds "wait < 1 && $demand" story=calm
+    check_fails "nor does a miss of $demand" "no retrial" holds "!stale && $demand" story=calm
 done
 check_fails "nor does a broken hard rule" "^FAILED data" holds 1 seeds=200 without=fence story=cut:1+5
 check_fails "not even where the trace is searched" "^FAILED data" says FAULT said seeds=200 without=fence story=cut:1+5
