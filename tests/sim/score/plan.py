@@ -94,8 +94,8 @@ SLOW = [
 # Each second is expensive here, so the faults are short and the failback is early.
 BRISK = ["think_ms=5 plugins=2 failback_s=2 " + story for story in [
     "cut:1+3", "drop/0+6", "kill-plugin:1",
-    # Both plugins must fence their peer.
-    "since_ms=1000 redirect:1+4 death:PEER@1+3",
+    # Both plugins must fence their peer themselves.
+    "since_ms=1000 redirect:1+4 isolate:1@1+3",
     # The queues are full when the paths stop responding.
     "slow_ms=200 since_ms=2500 burst:1+3 stall:1@2.5+6",
 ]]
