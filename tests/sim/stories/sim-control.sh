@@ -36,17 +36,17 @@ check "the control's wait goes on after the end of detour's run" \
 # Nothing of detour's
 check "the control does not wait for the logins after detour has closed a connection" \
     holds 'reconnects > 0 && others > 2 && others_control < 0.1' "${site[@]}" hosts=4 aborts=silent preempt=partial \
-    story=death:1+8
+    story=death:1+15
 check "nor for the commands that detour's reset has dropped" \
     holds 'resets > 0 && others > 4 && others_control < 0.1 && !control_resets' "${site[@]}" hosts=4 initiator=fc \
-    aborts=silent preempt=partial story=death:1+8
+    aborts=silent preempt=partial story=death:1+15
 
 # Aborts and logins that wait for the disk
 scst=("${site[@]}" hosts=3 aborts=silent pr_order=exclusive abort_waits=disk)
 lio=("${site[@]}" preempt=partial abort_waits=disk)
 for fault in cut death; do
     check "on SCST, the fence after a $fault pauses no other host" \
-        holds 'fences > 0 && others < 0.1' "${scst[@]}" abort_ms=15000 story=$fault:1+5
+        holds 'fences > 0 && others < 0.1' "${scst[@]}" abort_ms=15000 story=$fault:1+15
 done
 check "but it stops them all while the disk holds a write" \
     holds 'others > 5' "${scst[@]}" story='hang:1+15 death:1@1+20'
