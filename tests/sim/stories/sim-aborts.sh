@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick
+# tier: faults
 # Simulated fences that are slow or concurrent cost no LUN RESET.
 
 # shellcheck source=tests/lib/sim.sh

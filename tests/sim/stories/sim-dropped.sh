@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick
+# tier: faults
 # A host ends the commands that a fence or a reset has dropped, and closes no
 # connection otherwise.
 

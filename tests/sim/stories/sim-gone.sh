@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick
+# tier: faults
 # Simulated starts of VMs beside dead and silent hosts.
 
 # shellcheck source=tests/lib/sim.sh

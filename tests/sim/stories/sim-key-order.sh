@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick
+# tier: faults
 # A host takes no ordinary key before its old writes are over, and resumes cheaply.
 
 # shellcheck source=tests/lib/sim.sh

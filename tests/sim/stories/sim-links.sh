@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick
+# tier: faults
 # Links that stay up, but lose commands or hold writes.
 
 # shellcheck source=tests/lib/sim.sh

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick
+# tier: faults
 # A write that was on a lost path ends by the cheapest evidence.
 
 # shellcheck source=tests/lib/sim.sh

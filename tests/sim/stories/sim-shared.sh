@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick
+# tier: faults
 # Simulated faults that hosts share.  SIM_HOSTS="3 16 32" sets the sizes.
 
 # shellcheck source=tests/lib/sim.sh

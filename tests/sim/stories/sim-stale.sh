@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick
+# tier: faults
 # Simulated stories in which the array keeps an old write.
 
 # shellcheck source=tests/lib/sim.sh
