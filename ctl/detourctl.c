@@ -2,6 +2,7 @@
 /* detourctl: shows and commands the processes of detour on this host. */
 #include <errno.h>
 #include <getopt.h>
+#include <malloc.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -405,6 +406,9 @@ main(int argc, char **argv)
     daemon_open_stdio();
     signal(SIGCHLD, SIG_DFL); /* if ignored, no child has an exit status */
     json_set_alloc_funcs(allocate, free);
+    /* A thread that finds no room for its own arena maps a page for each malloc,
+     * and GnuTLS crashes when those run out. */
+    mallopt(M_ARENA_MAX, 1);
     result = run(&c, argc, argv);
     ctl_forget(&c);
     free(c.rundir);

@@ -145,10 +145,10 @@ share(const struct server *server, struct share *s)
     if (st.open)
         lun_get_status(share_lun(s), &lun);
     return json_pack(
-        "{s:s, s:s, s:s, s:o, s:b, s:b, s:b, s:b, s:I, s:I, s:o, s:o, s:o,"
+        "{s:s, s:s, s:o, s:o, s:b, s:b, s:b, s:b, s:I, s:I, s:o, s:o, s:o,"
         " s:f, s:o*, s:b, s:o*}",
         "lun", share_config(s)->name, "state", serve_state_name(st.serve.state),
-        "reason", st.serve.reason, "since_s",
+        "reason", report_text(st.serve.reason), "since_s",
         report_age(st.serve.since_ms, clock_ms()), "draining", (int)st.drain,
         "settled", (int)st.serve.settled, "inherited", (int)st.inherited,
         "unfenced", lun.spoiled || st.rebooted, "fences", (json_int_t)st.fences,
@@ -182,8 +182,9 @@ status(struct server *s, json_t **reply)
     bool draining;
 
     for (size_t i = 0; i < s->nshares; i++)
-        json_array_append_new(
-            luns, with_carried(s->shares[i], share(s, s->shares[i])));
+        if (json_array_append_new(
+                luns, with_carried(s->shares[i], share(s, s->shares[i]))) < 0)
+            failed_allocations++; /* whatever the cause: a LUN is missing */
     pthread_mutex_lock(&s->lock);
     conns = s->nconns;
     draining = s->draining;

@@ -10,15 +10,19 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/config/config_secret.h"
 #include "common/file/guarded.h"
 #include "common/link/tlsdir.h"
+#include "common/scoped.h"
 #include "common/thread.h"
 
 #define POLL_MS 50
+/* After such a pause, a timeout or a closed connection can be our own fault. */
+constexpr uint64_t PAUSE_MS = 1000;
 
 struct attempt {
     /* fixed before the thread starts */
@@ -33,20 +37,50 @@ struct attempt {
     json_t *texts;
     char error[300];
     uint64_t failed_ms;
-    bool port_closed;
+    uint64_t polled_ms;
+    bool paused;
+    enum query_failure failure;
 };
+
+static bool
+lacks_ipv6(void)
+{
+    SCOPED_FD fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+    return fd < 0 && errno == EAFNOSUPPORT;
+}
+
+/* libnbd 1.14 has no errno for the errors of socket(), getaddrinfo() and GnuTLS.  Of
+ * the last, only a handshake and a record involve the other host. */
+static enum query_failure
+classify(const char *address, int error, const char *why)
+{
+    bool no_socket = !error && strstr(why, "could not connect") &&
+                     !(strchr(address, ':') && lacks_ipv6());
+    bool no_tls = strstr(why, "gnutls_") && !strstr(why, "gnutls_handshake") &&
+                  !strstr(why, "gnutls_record");
+    bool no_resource = error == EMFILE || error == ENFILE || error == ENOBUFS ||
+                       error == ENOMEM || strstr(why, "memory");
+
+    if (no_socket || no_tls || no_resource || strstr(why, "getaddrinfo"))
+        return QUERY_NOT_ASKED;
+    return error == ECONNREFUSED ? QUERY_PORT_CLOSED : QUERY_FAILED;
+}
 
 static int
 fail(struct attempt *a, const char *why)
 {
     const char *colon = why ? strstr(why, ": ") : NULL;
 
+    a->failure = a->paused ? QUERY_NOT_ASKED
+                           : classify(a->address, nbd_get_errno(), why ?: "");
     if (colon && strncmp(why, "nbd_", 4) == 0)
         why = strstr(why, "could not connect to remote host: ")
                   ? strrchr(why, ':') + 2
                   : colon + 2;
-    snprintf(a->error, sizeof a->error, "%s port %u: %s", a->address,
-             a->query->host->port, why ? why : "connection closed");
+    snprintf(a->error, sizeof a->error, "%s port %u: %s%s", a->address,
+             a->query->host->port, why ? why : "connection closed",
+             a->paused ? " after a pause of this process" : "");
     return -1;
 }
 
@@ -58,10 +92,16 @@ wait_for_turn(struct attempt *a)
     uint64_t end_ms = clock_ms() + (ms ? ms : QUERY_TIMEOUT_MS);
 
     while (!nbd_aio_is_negotiating(a->nbd)) {
-        if (clock_ms() >= end_ms || a->query->answered)
-            return fail(a, "timed out");
-        if (nbd_poll(a->nbd, POLL_MS) < 0 && nbd_get_errno() != EINTR)
+        bool failed = nbd_poll(a->nbd, POLL_MS) < 0 && nbd_get_errno() != EINTR;
+        uint64_t now_ms = clock_ms();
+
+        a->paused |= now_ms > a->polled_ms + PAUSE_MS;
+        a->polled_ms = now_ms;
+        if (failed)
             return fail(a, nbd_get_error());
+        if (!nbd_aio_is_negotiating(a->nbd) &&
+            (now_ms >= end_ms || a->query->answered))
+            return fail(a, "timed out");
     }
     return 0;
 }
@@ -74,6 +114,7 @@ open_connection(struct attempt *a)
     char port[8];
 
     snprintf(port, sizeof port, "%u", a->query->host->port);
+    a->polled_ms = clock_ms();
     a->nbd = nbd_create();
     if (!a->nbd || nbd_set_opt_mode(a->nbd, true) < 0 ||
         nbd_set_full_info(a->nbd, true) < 0 ||
@@ -148,7 +189,6 @@ run(void *opaque)
         err = json_array_append_new(texts, ask_info(a, &a->query->names[i]));
     if (err) {
         a->failed_ms = clock_ms();
-        a->port_closed = nbd_get_errno() == ECONNREFUSED;
     } else {
         a->texts = json_incref(texts);
         a->query->answered = true;
@@ -192,20 +232,22 @@ collect(struct attempt *a)
 
     if (a->started)
         pthread_join(a->thread, NULL);
+    else
+        fail(a, "out of threads or memory");
     if (!q->texts)
         q->texts = json_incref(a->texts);
-    if (!q->error[0])
+    if (!q->error[0] || a->failure > q->failure)
         memcpy(q->error, a->error, sizeof q->error);
     if (!q->failed_ms || a->failed_ms < q->failed_ms)
         q->failed_ms = a->failed_ms;
-    q->port_closed |= a->port_closed;
+    q->failure = MAX(q->failure, a->failure);
     json_decref(a->texts);
 }
 
 void
 query_ask(const struct config *c, struct query *queries, size_t n)
 {
-    char error[300] = "out of threads or memory";
+    char error[300] = "out of memory";
     struct attempt *attempts =
         n ? calloc(n * CONFIG_ADDRESSES_MAX, sizeof *attempts) : NULL;
     struct tlsdir *tls = attempts ? make_tls_dir(c, error, sizeof error) : NULL;
@@ -224,9 +266,10 @@ query_ask(const struct config *c, struct query *queries, size_t n)
     }
     for (size_t i = 0; i < used; i++)
         collect(&attempts[i]);
-    for (size_t i = 0; i < n; i++)
-        if (!queries[i].error[0])
-            memcpy(queries[i].error, error, sizeof error);
+    for (size_t i = 0; !tls && i < n; i++) {
+        memcpy(queries[i].error, error, sizeof error);
+        queries[i].failure = QUERY_NOT_ASKED;
+    }
     tlsdir_destroy(tls);
     free(attempts);
 }

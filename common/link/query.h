@@ -14,6 +14,15 @@
 /* For the connection with its handshake, and for each answer. */
 #define QUERY_TIMEOUT_MS 3000
 
+/* Why there is no answer.  Of a host's addresses, the last in this list counts. */
+enum query_failure {
+    QUERY_FAILED,      /* a timeout, or an error of the network or of TLS */
+    QUERY_PORT_CLOSED, /* the host has refused the connection, so it is up */
+    /* This process has lacked a resource or a file, or was paused.  That says
+     * nothing about the other host. */
+    QUERY_NOT_ASKED,
+};
+
 /* Starts zeroed, but for the first four fields. */
 struct query {
     const struct config_host *host;
@@ -26,7 +35,7 @@ struct query {
     json_t *texts;
     char error[300];      /* why there is no answer */
     uint64_t failed_ms;   /* and when the first address failed */
-    bool port_closed;     /* the host has refused a connection, so it is up */
+    enum query_failure failure;
     atomic_bool answered; /* private */
 };
 

@@ -39,7 +39,7 @@ take_answer(struct ctl_proxy *p, struct query *q)
         wrong = add_writes(luns, q, i);
     field_print(p->error, sizeof p->error, "%s", wrong ? wrong : "");
     p->failed_ms = wrong ? q->failed_ms : 0;
-    p->port_closed = wrong && q->port_closed;
+    p->failure = q->texts ? QUERY_FAILED : q->failure;
     if (!wrong)
         p->answer = json_pack("{s:O}", "luns", luns);
     json_decref(q->texts);

@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "common/config/config.h"
-#include "common/link/export.h"
+#include "common/link/query.h"
 
 #define CTL_PROXIES_INVALID "the answer cannot be understood"
 
@@ -23,7 +23,7 @@ struct ctl_proxy {
     json_t *answer;
     char error[300];    /* why there is no answer */
     uint64_t failed_ms; /* as in struct query */
-    bool port_closed;   /* the same */
+    enum query_failure failure; /* the same */
 
     /* Set by ctl_unreachable_ask. */
     bool timed_out;    /* at every address */

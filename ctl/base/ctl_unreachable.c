@@ -73,34 +73,20 @@ ctl_unreachable_ask(const struct config *c, const char *const *luns,
     } while (test_ports(c, proxies, n) && repeats++ < n);
 }
 
-size_t
-ctl_unreachable_hosts(const struct ctl_proxy *proxies, size_t n,
-                      const struct config_host **hosts)
+void
+ctl_unreachable_warn(const struct ctl_proxy *p)
 {
-    size_t found = 0;
-
-    for (size_t i = 0; i < n; i++) {
-        const struct config_host *h = proxies[i].host;
-
-        if (proxies[i].answer)
-            continue;
-        if (!proxies[i].only_accepts)
-            hosts[found++] = h;
-        else
-            fprintf(stderr,
-                    "detourctl: warning: %s accepts connections but is not "
-                    "authenticated: %s\n",
-                    h->name, proxies[i].error);
-    }
-    return found;
+    fprintf(stderr,
+            "detourctl: warning: %s accepts connections but is not "
+            "authenticated: %s\n",
+            p->host->name, p->error);
 }
 
 int
 ctl_unreachable(struct ctl *c)
 {
-    const struct config_host *hosts[CONFIG_HOSTS_MAX];
     struct ctl_proxy proxies[CONFIG_HOSTS_MAX] = {0};
-    size_t n = 0, found;
+    size_t n = 0;
 
     c->config = config_last_complete(config_load_text, c->config_file, stderr);
     if (!c->config)
@@ -112,10 +98,12 @@ ctl_unreachable(struct ctl *c)
             proxies[n++].host = h;
     }
     ctl_unreachable_ask(c->config, NULL, 0, proxies, n);
-    found = ctl_unreachable_hosts(proxies, n, hosts);
-    for (size_t i = 0; i < found; i++)
-        puts(hosts[i]->name);
-    for (size_t i = 0; i < n; i++)
+    for (size_t i = 0; i < n; i++) {
+        if (proxies[i].only_accepts)
+            ctl_unreachable_warn(&proxies[i]);
+        else if (!proxies[i].answer)
+            puts(proxies[i].host->name);
         json_decref(proxies[i].answer);
+    }
     return CTL_AS_WANTED;
 }

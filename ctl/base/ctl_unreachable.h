@@ -15,13 +15,8 @@ bool ctl_unreachable_accepts(const struct config *c,
 void ctl_unreachable_ask(const struct config *c, const char *const *luns,
                          size_t nluns, struct ctl_proxy *proxies, size_t n);
 
-/* ctl_unreachable_hosts - which of the n proxies that were asked count as
- * unreachable.  Warns about the others that gave no answer.
- *
- * shapes:  hosts has room for n
- * returns: their number */
-size_t ctl_unreachable_hosts(const struct ctl_proxy *proxies, size_t n,
-                             const struct config_host **hosts);
+/* ctl_unreachable_warn - about a proxy with only_accepts, on standard error. */
+void ctl_unreachable_warn(const struct ctl_proxy *p);
 
 /* ctl_unreachable - the command; returns its exit status. */
 int ctl_unreachable(struct ctl *c);

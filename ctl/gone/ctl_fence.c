@@ -115,6 +115,8 @@ advice_of(const struct task *task, const struct gone_target *t)
             "TLS works with no host: renew the certificates or the CRL (see "
             "detourctl check); if no host has failed, run detourctl gone --any "
             "--force");
+    case GONE_OWN_FAULT:
+        return text_format("its fence waits until this host can ask all peers");
     case GONE_QUIESCING:
         return text_format("its NVMe target cannot fence: wait %.0f s",
                            task->view.quiesce_s);
@@ -398,6 +400,9 @@ look_once(struct round *r)
             queries[n++] = (struct query){
                 .host = &c->hosts[i], .names = r->names, .nnames = r->n};
     query_ask(c, queries, n);
+    for (size_t i = 0; i < n; i++)
+        if (!queries[i].texts && queries[i].failure == QUERY_NOT_ASKED)
+            since_ms = clock_ms(); /* the others must never do */
     r->f->incomplete_ms = 0;
     for (size_t i = 0; i < r->n; i++) {
         struct gone_view *v = &r->tasks[i].view;

@@ -260,15 +260,10 @@ judge_answers(struct inquiry *q, struct gone_word *words)
 }
 
 static void
-find_unreachable(struct inquiry *q, const struct ctl_proxy *proxies, size_t n,
-                 struct gone_word *words)
+list_unreachable(struct inquiry *q, const struct gone_word *words)
 {
     const struct config *c = q->gone.config;
-    const struct config_host *found[CONFIG_HOSTS_MAX];
-    size_t nfound = ctl_unreachable_hosts(proxies, n, found);
 
-    for (size_t i = 0; i < nfound; i++)
-        words[found[i] - c->hosts].unreachable = true;
     for (size_t i = 0; i < c->nhosts; i++)
         if (q->gone.any && (words[i].unreachable || q->off_ms[i]))
             q->hosts[q->gone.nhosts++] = &c->hosts[i];
@@ -352,14 +347,19 @@ ask_others(struct inquiry *q)
         w->proxy = answers[w - words] = parse_answer(&proxies[i]);
         w->proxy_error = proxies[i].error;
         w->failed_ms = proxies[i].failed_ms;
-        w->port_closed = proxies[i].port_closed;
+        w->failure = proxies[i].failure;
+        w->unreachable = !w->proxy && w->failure != QUERY_NOT_ASKED &&
+                         !proxies[i].only_accepts;
+        if (proxies[i].only_accepts && w->failure != QUERY_NOT_ASKED &&
+            q->rounds == 1)
+            ctl_unreachable_warn(&proxies[i]);
         w->timed_out = proxies[i].timed_out;
         q->hurried |= proxies[i].timed_out && proxies[i].timeout_ms;
     }
     for (unsigned i = 0; q->rounds == 1 && i < BUSY_TRIES; i++)
         if (!ask_busy_again(q, words, answers, ASK_SOON_US * (i ? 2 : 1)))
             break;
-    find_unreachable(q, proxies, n, words);
+    list_unreachable(q, words);
     lines = judge_answers(q, words);
     q->outlook = ctl_fence(&q->fence, &q->gone, words, asked_ms, lines);
     if (!gone_note_pending(&q->gone, words, lines))

@@ -56,6 +56,7 @@ enum advice {
     CHECK_CONNECTION,
     RESTORE_OR_FORCE,
     END_STALL,
+    REPAIR_OWN,
 };
 
 static const char *const advice_texts[] = {
@@ -72,6 +73,7 @@ static const char *const advice_texts[] = {
                          "minutes, and run detourctl gone --any --force",
     [END_STALL] = "run detourctl status on that host; if no VM was killed "
                   "there, run detourctl gone --any --force here",
+    [REPAIR_OWN] = "remove that cause on this host",
 };
 
 struct finding {
@@ -378,9 +380,12 @@ all_others_answer(const struct gone *g, const struct gone_word *words,
 static enum gone_cause
 cause_of_silence(const struct gone_word *w)
 {
+    if (w->failure == QUERY_NOT_ASKED)
+        return GONE_NOT_ASKED;
     if (w->timed_out || w->off)
         return GONE_SILENT;
-    return w->unreachable || w->port_closed ? GONE_REFUSES : GONE_UNVERIFIED;
+    return w->unreachable || w->failure == QUERY_PORT_CLOSED ? GONE_REFUSES
+                                                             : GONE_UNVERIFIED;
 }
 
 bool
@@ -529,14 +534,20 @@ gone_note_pending(const struct gone *g, const struct gone_word *words,
             gone_answer_share(w->proxy, field_text(line, "lun"));
         struct finding f;
 
-        if (!field_true(line, "clear") || !is_pending(g, w, share))
+        if (w->failure == QUERY_NOT_ASKED) {
+            f = not_clear(REPAIR_OWN, "this host cannot ask it: %s",
+                          w->proxy_error);
+        } else if (field_true(line, "clear") && is_pending(g, w, share)) {
+            f = not_clear(END_STALL,
+                          "a write of its plugin %s has not ended, and may be "
+                          "a killed VM's",
+                          share->pending_client);
+            f.stale = share->pending_s < STALLED_S;
+        } else {
             continue;
-        f = not_clear(
-            END_STALL,
-            "a write of its plugin %s has not ended, and may be a killed VM's",
-            share->pending_client);
-        f.stale = share->pending_s < STALLED_S;
-        if (json_object_update_new(line, line_of(h->name, share->lun, &f)) < 0)
+        }
+        if (json_object_update_new(
+                line, line_of(h->name, field_text(line, "lun"), &f)) < 0)
             return false;
         json_object_del(line, "fenced");
     }

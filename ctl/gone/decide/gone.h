@@ -9,6 +9,7 @@
 #include <stddef.h>
 
 #include "common/config/config.h"
+#include "common/link/query.h"
 #include "ctl/gone/decide/gone_fence.h"
 
 /* What is asked. */
@@ -39,7 +40,7 @@ struct gone_word {
     bool was_pending;     /* gone_has_pending, by its last earlier answer */
     bool unreachable;     /* ctl_unreachable.h */
     bool timed_out;       /* its proxy, at every address */
-    bool port_closed;     /* the host is up, but no proxy listens */
+    enum query_failure failure; /* without an answer */
     uint64_t failed_ms;   /* when there was no answer; or 0 */
 };
 
@@ -72,7 +73,8 @@ bool gone_asks(const struct gone *g, const struct config_host *h, bool alive);
  * is unreachable.  A silent peer also counts if a host that has booted says that
  * it has carried its writes.
  *
- * An incomplete answer is never clear, and does not get its host fenced.
+ * An incomplete answer is never clear, and does not get its host fenced.  Nor is a
+ * host that was not asked.
  *
  * shapes:  words holds one for each host of the configuration, in its order
  * errors:  NULL when there is no memory
@@ -83,8 +85,9 @@ json_t *gone_lines(const struct gone *g, const struct gone_word *words);
 /* gone_has_pending - with g->any: does this host report a write of its own VMs that
  * began before the question?  That VM may have been killed since.
  *
- * gone_note_pending - make the lines of such hosts not clear.  Call it after the
- * fences, because a plugin sends its write again after one.  false: no memory. */
+ * gone_note_pending - make the lines of such hosts not clear, and of those that were
+ * not asked.  Call it after the fences, because a plugin sends its write again after
+ * one.  false: no memory. */
 bool gone_has_pending(const struct gone *g, const struct gone_word *w);
 [[nodiscard]] bool gone_note_pending(const struct gone *g,
                                      const struct gone_word *words,

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "ctl/system/text.h"
 #include "health/judge/fields.h"
 #include "lun/keys/key.h"
 #include "lun/paths/report.h"
@@ -86,8 +87,8 @@ read_sessions(struct reader *r, const json_t *list, struct gone_share *s)
 {
     if (!list)
         return;
-    s->sessions = calloc(json_array_size(list) + 1, sizeof *s->sessions);
-    s->lists_sessions = s->sessions && json_is_array(list);
+    s->sessions = text_array(json_array_size(list), sizeof *s->sessions);
+    s->lists_sessions = json_is_array(list);
     require(r, s->lists_sessions, "sessions");
     if (!s->lists_sessions)
         return;
@@ -163,9 +164,8 @@ gone_answer_parse(json_t *json)
     JSON_EACH(one, luns)
         if (!*field_text(one, "lun"))
             return nullptr;
-    a = calloc(1, sizeof *a + json_array_size(luns) * sizeof a->shares[0]);
-    if (!a)
-        return nullptr;
+    a = text_need(
+        calloc(1, sizeof *a + json_array_size(luns) * sizeof a->shares[0]));
     a->json = json_incref(json);
     JSON_EACH(one, luns) {
         struct gone_share *s = &a->shares[a->nshares++];
@@ -273,11 +273,9 @@ gone_report_parse(json_t *json, size_t ntargets)
     const json_t *hosts = json_object_get(json, "hosts");
     const json_t *abort = json_object_get(json, "abort");
     const json_t *job = abort ? abort : json;
-    struct gone_report *report = calloc(1, sizeof *report);
+    struct gone_report *report = text_need(calloc(1, sizeof *report));
     struct reader r = {};
 
-    if (!report)
-        return nullptr;
     report->knows_targets = hosts != nullptr;
     report->unreserved = abort != nullptr;
     report->no_fences = field_true(json, "no_fences");

@@ -2,7 +2,8 @@
 /* Parses the proxies' answers for detourctl gone.
  *
  * Only this file knows their JSON.  A field that a proxy always sends is
- * required, so that no decision rests on a default.  Pure functions. */
+ * required, so that no decision rests on a default.  Without memory the program exits,
+ * because an answer must not pass for silence. */
 #ifndef DETOUR_CTL_GONE_ANSWER_H
 #define DETOUR_CTL_GONE_ANSWER_H
 
@@ -56,8 +57,8 @@ struct gone_answer {
 
 /* gone_answer_parse - a proxy's /status, or an answer of ctl_proxies.h.
  *
- * errors:  nullptr if json has no list of named LUNs, or without memory.  An
- *          incomplete LUN has a defect.
+ * errors:  nullptr if json has no list of named LUNs.  An incomplete LUN has a
+ *          defect.
  * owns:    free the result with gone_answer_destroy, which accepts nullptr
  */
 [[nodiscard]] struct gone_answer *gone_answer_parse(json_t *json);
@@ -111,7 +112,7 @@ struct gone_report {
 
 /* gone_report_parse - the answer to a query that named ntargets hosts.
  *
- * errors:  nullptr if json is nullptr or incomplete, or without memory
+ * errors:  nullptr if json is nullptr or incomplete
  * owns:    the caller frees the result
  */
 [[nodiscard]] struct gone_report *gone_report_parse(json_t *json,

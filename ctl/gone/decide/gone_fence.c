@@ -323,10 +323,10 @@ decide_refused(const struct gone_view *v, struct gone_decision *d)
 /* ---- the step ------------------------------------------------------------ */
 
 static bool
-any_is_unverified(const struct gone_view *v)
+any_is(const struct gone_view *v, enum gone_cause cause)
 {
     for (size_t i = 0; i < v->ntargets; i++)
-        if (v->targets[i].cause == GONE_UNVERIFIED)
+        if (v->targets[i].cause == cause)
             return true;
     return false;
 }
@@ -384,7 +384,9 @@ gone_fence_decide(const struct gone_view *v)
         return d;
     } else if (lun_has_no_fences(v)) {
         d.step = any_is_quiescing(v) ? GONE_QUIESCING : GONE_NOTHING;
-    } else if (!v->returned && any_is_unverified(v)) {
+    } else if (any_is(v, GONE_NOT_ASKED)) {
+        d.step = GONE_OWN_FAULT;
+    } else if (!v->returned && any_is(v, GONE_UNVERIFIED)) {
         d.step = GONE_NO_TLS;
     } else if (fence_is(answer, GONE_FENCE_RUNNING)) {
         d.step = GONE_RUNNING;

@@ -55,6 +55,7 @@ enum gone_cause {
     /* Its proxy listens, but TLS works with no host.  The certificates may have
      * expired, so it is never fenced. */
     GONE_UNVERIFIED,
+    GONE_NOT_ASKED, /* this host is at fault, so it has nobody fenced */
 };
 
 /* A host that may have writes in the array. */
@@ -112,6 +113,7 @@ enum gone_step {
     GONE_ALONE,      /* all targets may be well */
     GONE_UNRESERVED, /* it would not stop a host that lives */
     GONE_NO_TLS,     /* see GONE_UNVERIFIED */
+    GONE_OWN_FAULT,  /* see GONE_NOT_ASKED */
     GONE_QUIESCING,  /* the target cannot fence, but its quiesce time will do */
     GONE_FAILED,
 };
