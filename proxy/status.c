@@ -13,12 +13,12 @@
 #include <unistd.h>
 
 #include "common/file/ballast.h"
-#include "common/file/pending.h"
 #include "common/clock.h"
 #include "common/link/export.h"
 #include "common/log.h"
 #include "common/control/restarts.h"
 #include "common/control/shutdown.h"
+#include "lun/keys/pending.h"
 #include "lun/paths/report.h"
 #include "proxy/routes.h"
 #include "proxy/share/share_drill.h"
@@ -295,8 +295,10 @@ share_writes(struct share *s)
 static void
 add_pending(const struct server *s, const char *lun, json_t *report)
 {
-    char client[PENDING_NAME_MAX];
-    uint64_t since_ms = pending_oldest(s->config->rundir, lun, client);
+    char client[PENDING_NAME_MAX] = "unknown";
+    uint64_t since_ms = pending_lacks_plugin(s->config, lun, client)
+                            ? PENDING_UNKNOWN
+                            : pending_oldest(s->config, lun, client);
     uint64_t now_ms = clock_real_ms() + 2;
 
     if (since_ms)

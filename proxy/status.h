@@ -53,7 +53,7 @@ unsigned status_handle(void *opaque, const char *method, const char *path,
  * Sessions are summed by host.  luns is empty if the LUN is not served here.
  * If the text does not fit, sessions is missing, which no reader takes for
  * none.  The LUN also has "shutting_down": true while this host does, and
- * "pending": {"client", "age_s"} while pending_oldest finds a write.  Before
+ * "pending": {"client", "age_s"} while a plugin has a write, or may have one.  Before
  * the first reservation, "unkeyed" says why a path may lack this host's key.
  *
  * shapes:  text has room for EXPORT_NAME_MAX + 1 bytes; it is left empty if

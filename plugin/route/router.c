@@ -50,6 +50,28 @@ router_own_lun(struct router *r)
     return r->lun;
 }
 
+/* Local I/O needs only the LUN, so a failure stops nothing. */
+void
+router_publish_writes(struct router *r)
+{
+    struct pending fresh;
+    int e;
+
+    if (pending_is_visible(&r->pending, r->opt.cfg, router_lun_name(r)))
+        return;
+    e = pending_open(&fresh, r->opt.cfg, router_lun_name(r), r->opt.client);
+    if (e < 0 && e != r->pending_error)
+        log_warning("lun %s: cannot report this plugin's writes in %s: %s; "
+                    "VM starts on other hosts wait meanwhile",
+                    router_lun_name(r), r->opt.cfg->rundir, strerror(-e));
+    r->pending_error = e;
+    if (e < 0)
+        return;
+    gate_publish(&r->gate, &fresh.own->since_ms);
+    pending_close(&r->pending);
+    r->pending = fresh;
+}
+
 /* ---- the router's thread ----------------------------------------------- */
 
 /* Since when our own paths are good, and not slow; 0: they are not. */
@@ -155,6 +177,7 @@ look(struct router *r, struct route_view *view, struct route_peer *peers,
         r->route.phase == ROUTE_LOCAL && m->verdict.state == VERDICT_GOOD;
     if (!moving) {
         tlsdir_mend(r->tls_dir); /* else a new connection says what is wrong */
+        router_publish_writes(r);
         want.barred = suspects_barred(&r->suspects);
         peers_tend(r->peers, &want, router_peers_to_keep(r));
     }

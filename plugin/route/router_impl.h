@@ -25,11 +25,11 @@
 
 #include <pthread.h>
 
-#include "common/file/pending.h"
 #include "common/clock.h"
 #include "common/limit.h"
 #include "common/scoped.h"
 #include "common/timers.h"
+#include "lun/keys/pending.h"
 #include "lun/paths/monitor.h"
 #include "lun/paths/recorded.h"
 #include "plugin/route/peers/peers.h"
@@ -137,6 +137,7 @@ struct router {
     struct peers *peers;
     struct state_file *state_file;
     struct pending pending;
+    int pending_error; /* of the last try to open it */
     struct tlsdir *tls_dir;
     pthread_t thread;
     bool have_thread;
@@ -231,6 +232,10 @@ void router_poke(void *opaque);
 void router_poke_locked(struct router *r);
 
 /* ---- router.c ------------------------------------------------------------ */
+
+/* router_publish_writes - open r->pending, unless the proxy can read it already.
+ * threads: the router's, or while there is none */
+void router_publish_writes(struct router *r);
 
 /* router_thread - for thread_start; ends when closing is set. */
 void *router_thread(void *opaque);

@@ -163,23 +163,6 @@ set_options(struct router *r)
     r->tries = (struct limit){.burst = 6, .every_ms = 10000};
 }
 
-/* Local I/O needs only the LUN, so a failure stops nothing. */
-static void
-publish_writes(struct router *r)
-{
-    int e = pending_open(&r->pending, r->opt.cfg->rundir, router_lun_name(r),
-                         r->opt.client);
-
-    if (e < 0) {
-        log_warning("lun %s: cannot report this plugin's writes in %s: %s; run "
-                    "detourctl settled before a killed VM starts elsewhere",
-                    router_lun_name(r), r->opt.cfg->rundir, strerror(-e));
-        return;
-    }
-    r->gate.pending_ms = &r->pending.own->since_ms;
-    r->gate.abandoned_ms = *r->gate.pending_ms; /* a predecessor's */
-}
-
 /* 0, or -errno and a message. */
 static int
 start_parts(struct router *r, char *err, size_t errlen)
@@ -193,7 +176,7 @@ start_parts(struct router *r, char *err, size_t errlen)
                    clock_ms() + STATE_PATIENCE_MS, &r->state, err, errlen);
     if (!r->state_file)
         return -errno;
-    publish_writes(r);
+    router_publish_writes(r);
     r->tls_dir = tlsdir_create(cfg->rundir, &files);
     if (!r->tls_dir) {
         snprintf(err, errlen,
@@ -275,14 +258,16 @@ wind_up(struct router *r, unsigned (*end_lun)(struct lun *l, uint64_t by_ms))
     monitor_stop(EXCHANGED(&r->lock, r->monitor, NULL));
     if (r->lun)
         orphans = end_lun(r->lun, clock_ms() + ORPHANS_MS);
-    if (r->have_thread) /* what may still be in flight, for the successor */
+    if (r->have_thread) { /* what may still be in flight, for the successor */
         router_save_carrier(r, orphans > 0);
-    gate_unpublish(&r->gate);
+        router_publish_writes(r);
+    }
+    gate_publish(&r->gate, nullptr);
     if (r->have_thread && r->pending.own && !r->state.local &&
         r->state.npeers == 0)
         r->pending.own->since_ms = 0;
-    pending_close(&r->pending);
     peers_destroy(r->peers);
+    pending_close(&r->pending);
     state_close(r->state_file);
     tlsdir_destroy(r->tls_dir);
 }

@@ -359,12 +359,15 @@ share_create(const struct config *c, const struct config_lun *l)
     s->hosts = c;
     s->left_ms = clock_ms();
     mark_path(s, mark);
+    /* An emptied run directory no longer shows the sessions of a killed proxy. */
+    if (share_carried_init(s) &&
+        boot_mark_is_set(c->statedir, l->name, "proxy"))
+        (void)mknod(mark, S_IFREG | 0600, 0);
     s->marked = access(mark, F_OK) == 0;
     pthread_mutex_init(&s->lock, NULL);
     pthread_mutex_init(&s->monitor_lock, NULL);
     pthread_cond_init(&s->changed, NULL);
     serve_init(&s->serve, clock_ms());
-    share_carried_init(s);
     rc = open_lun(s);
     if (rc != -EINVAL) /* else it is the configuration that is wrong */
         rc = thread_start(&s->keeper, keep, s);

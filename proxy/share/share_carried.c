@@ -109,17 +109,20 @@ report_carriers_locked(const struct share *s)
                      (double)age_ms / 1000);
 }
 
-void
+bool
 share_carried_init(struct share *s)
 {
     char path[PATH_MAX];
+    bool is_first;
 
     s->carried.began_ms = clock_ms();
     booted_path(s, path);
-    if (access(path, F_OK) < 0)
+    is_first = access(path, F_OK) < 0;
+    if (is_first)
         s->carried.carriers = s->carried.unfenced = peers_in_state_files(s);
     if (!s->carried.carriers)
         mark_booted(s);
+    return is_first;
 }
 
 json_t *

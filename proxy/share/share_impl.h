@@ -86,9 +86,10 @@ struct share {
 /* share_left_tend_locked - for the keeper: share_left.c.  Never blocks. */
 void share_left_tend_locked(struct share *s, const struct lun_status *st);
 
-/* share_carried_init - read what earlier processes and boots have left.
+/* share_carried_init - read what earlier processes and boots have left.  Returns
+ * true if the run directory shows no earlier proxy.
  * share_carried_follow_locked - for the keeper.  Unlocks to read the state files. */
-void share_carried_init(struct share *s);
+bool share_carried_init(struct share *s);
 void share_carried_follow_locked(struct share *s);
 
 /* share_fence_follow_locked - for the keeper: note the members' keys; k is NULL

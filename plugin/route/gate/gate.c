@@ -65,10 +65,13 @@ publish_locked(struct gate *g)
 }
 
 void
-gate_unpublish(struct gate *g)
+gate_publish(struct gate *g, _Atomic uint64_t *pending_ms)
 {
     SCOPED_LOCK(&g->lock);
-    g->pending_ms = NULL;
+    g->pending_ms = pending_ms;
+    if (pending_ms)
+        g->abandoned_ms = earlier(g->abandoned_ms, *pending_ms);
+    publish_locked(g);
 }
 
 static void

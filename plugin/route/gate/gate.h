@@ -123,7 +123,7 @@ struct gate {
     uint64_t recent_wait_ms;  /* gate_take_wait_ms */
     unsigned long answered;
     /* When the oldest write began that is listed or abandoned, for
-     * common/file/pending.h; or NULL.  The owner sets both before any thread runs. */
+     * lun/keys/pending.h; or NULL. */
     _Atomic uint64_t *pending_ms;
     uint64_t abandoned_ms;      /* the same of the abandoned ones alone; or 0 */
     struct footprint footprint; /* of writes */
@@ -191,8 +191,9 @@ void gate_release(struct gate *g, struct gate_request *rq);
 void gate_open_local(struct gate *g, uint64_t registration_no);
 void gate_open_peer(struct gate *g, int peer, struct session *session);
 
-/* gate_unpublish - leave *g->pending_ms alone from now on. */
-void gate_unpublish(struct gate *g);
+/* gate_publish - keep this g->pending_ms up to date from now on, or none.  The time
+ * that it holds counts as that of an abandoned write. */
+void gate_publish(struct gate *g, _Atomic uint64_t *pending_ms);
 
 /* gate_set_facts - for the requests that enter from now on. */
 void gate_set_facts(struct gate *g, const struct gate_facts *facts);
