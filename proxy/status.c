@@ -146,7 +146,7 @@ share(const struct server *server, struct share *s)
         lun_get_status(share_lun(s), &lun);
     return json_pack(
         "{s:s, s:s, s:o, s:o, s:b, s:b, s:b, s:b, s:I, s:I, s:o, s:o, s:o,"
-        " s:f, s:o*, s:b, s:o*}",
+        " s:f, s:o*, s:b, s:o*, s:o*}",
         "lun", share_config(s)->name, "state", serve_state_name(st.serve.state),
         "reason", report_text(st.serve.reason), "since_s",
         report_age(st.serve.since_ms, clock_ms()), "draining", (int)st.drain,
@@ -158,7 +158,8 @@ share(const struct server *server, struct share *s)
         (double)st.idle_ms / 1000, "start_waits_for",
         st.blocked[0] ? report_text(st.blocked) : NULL, "register_failed",
         (int)st.serve.register_failed, "absent",
-        absent(server, share_config(s), st.keyless));
+        absent(server, share_config(s), st.keyless), "stopped_plugin",
+        st.stopped_plugin[0] ? report_text(st.stopped_plugin) : NULL);
 }
 
 /* It comes last, since that is the way a write moves.
@@ -291,21 +292,23 @@ share_writes(struct share *s)
         report_quiesce(&lun), "unkeyed", unkeyed(s, &st, &lun));
 }
 
-/* Both processes round their times to milliseconds. */
-static void
-add_pending(const struct server *s, const char *lun, json_t *report)
+/* Both processes round their times to milliseconds.
+ * returns: NULL if there is none */
+static json_t *
+oldest_write(const struct server *s, struct share *share)
 {
+    const char *lun = share_config(share)->name;
     char client[PENDING_NAME_MAX] = "unknown";
     uint64_t since_ms = pending_lacks_plugin(s->config, lun, client)
                             ? PENDING_UNKNOWN
                             : pending_oldest(s->config, lun, client);
     uint64_t now_ms = clock_real_ms() + 2;
 
-    if (since_ms)
-        json_object_set_new(
-            report, "pending",
-            json_pack("{s:o, s:f}", "client", report_text(client), "age_s",
-                      (double)(now_ms - MIN(since_ms, now_ms)) / 1000));
+    if (!since_ms)
+        return NULL;
+    share_left_note_question(share);
+    return json_pack("{s:o, s:f}", "client", report_text(client), "age_s",
+                     (double)(now_ms - MIN(since_ms, now_ms)) / 1000);
 }
 
 void
@@ -313,12 +316,14 @@ status_writes(struct server *s, const char *lun, char *text)
 {
     unsigned failed = failed_allocations;
     struct share *found = server_share(s, lun);
+    /* First, because a stopped plugin's write moves from here to the carriers. */
+    json_auto_t *pending = found ? oldest_write(s, found) : NULL;
     json_t *one = found ? with_carried(found, share_writes(found)) : NULL;
     json_auto_t *all =
         json_pack("{s:s, s:[o*]}", "host", s->config->self->name, "luns", one);
 
-    if (all && one)
-        add_pending(s, lun, one);
+    if (all && pending)
+        json_object_set(one, "pending", pending);
     if (all && shutdown_phase(s->config->rundir) != SHUTDOWN_NONE)
         json_object_set_new(one, "shutting_down", json_true());
     if (print_answer(all, failed, text) > EXPORT_NAME_MAX &&

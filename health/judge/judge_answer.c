@@ -616,15 +616,27 @@ judge_carried(const json_t *proxy, const char *lun)
 }
 
 static void
-check_starts(struct bench *b, const char *lun, const char *peer)
+check_starts(struct bench *b, const char *lun, const json_t *share)
 {
-    char text[160];
+    const char *plugin = field_text(share, "stopped_plugin");
+    const char *peer = field_text(share, "start_waits_for");
+    char text[200];
     struct check c = {.lun = lun, .aspect = "starts"};
 
-    if (!*peer)
+    if (*plugin) {
+        field_print(text, sizeof text,
+                    "other hosts wait for a write that the stopped plugin %s "
+                    "has left here",
+                    plugin);
+        warn_of(&c, text, "Start that plugin, which ends its old writes");
+    } else if (*peer) {
+        field_print(text, sizeof text, "%s may still have writes in flight",
+                    peer);
+        warn_of(&c, text,
+                "For the reason and the next step: detourctl gone --any");
+    } else {
         return;
-    field_print(text, sizeof text, "%s may still have writes in flight", peer);
-    warn_of(&c, text, "For the reason and the next step: detourctl gone --any");
+    }
     bench_add(b, &c);
 }
 
@@ -660,7 +672,7 @@ judge_answer_proxy(struct bench *b, const json_t *answer)
             c.reason =
                 draining ? "the proxy is draining" : "no reason is given";
         bench_add(b, &c);
-        check_starts(b, lun, field_text(one, "start_waits_for"));
+        check_starts(b, lun, one);
         check_lun_status(b, lun, json_object_get(one, "lun_status"),
                          field_is(one, "state", "drained"));
         judge_views(b, lun, json_object_get(one, "lun_status"), NULL);

@@ -12,6 +12,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "common/clock.h"
 #include "common/file/draft.h"
 #include "common/file/shared.h"
 #include "common/file/slots.h"
@@ -20,6 +21,8 @@
 
 constexpr size_t SLOTS = 256;
 constexpr size_t FILE_BYTES = SLOTS * sizeof(struct pending_slot);
+/* A plugin that restarts has dealt with a younger write. */
+constexpr uint64_t YOUNG_MS = 5000;
 
 /* A copy of the file, and where it belongs. */
 struct table {
@@ -155,6 +158,8 @@ pending_open(struct pending *p, const struct config *c, const char *lun,
     if (err)
         return err;
     p->own = find_slot(p->slots, client) ?: take_slot(p->slots, client);
+    if (p->own && p->own->since_ms == PENDING_STOPPED)
+        p->own->since_ms = PENDING_UNKNOWN;
     if (p->own)
         return 0;
     pending_close(p);
@@ -242,4 +247,54 @@ pending_lacks_plugin(const struct config *c, const char *lun,
 
     return !read_table(&t) ||
            boot_mark_each_current(c->statedir, lun, find_missing, &t) != 0;
+}
+
+static bool
+is_old(uint64_t since_ms)
+{
+    return since_ms && since_ms + YOUNG_MS < clock_real_ms();
+}
+
+/* returns: whether the slot has changed */
+static bool
+tend_slot(const struct config *c, const char *lun, struct pending_slot *slot,
+          bool fenced, char stopped[PENDING_NAME_MAX])
+{
+    char client[PENDING_NAME_MAX];
+    SCOPED_FD state = -1;
+    bool was_marked;
+
+    copy_name(client, slot->client);
+    if (!is_old(slot->since_ms) || id_of(client) != slot->id)
+        return false;
+    state = open_state(c, lun, client);
+    if (state < 0 || flock(state, LOCK_SH | LOCK_NB) < 0 || !slot->since_ms ||
+        id_of(client) != slot->id)
+        return false;
+    was_marked = slot->since_ms == PENDING_STOPPED;
+    if (was_marked && fenced) {
+        slot->since_ms = 0;
+        slot->id = 0;
+        return true;
+    }
+    slot->since_ms = PENDING_STOPPED;
+    copy_name(stopped, client);
+    return !was_marked;
+}
+
+bool
+pending_find_stopped(const struct config *c, const char *lun, bool fenced,
+                     char client[PENDING_NAME_MAX])
+{
+    bool any_is_old = is_old(pending_oldest(c, lun, client));
+    bool changed = false;
+    struct pending p;
+
+    client[0] = '\0';
+    if (!any_is_old || map_file(&p, c, lun) < 0)
+        return false;
+    for (size_t i = 0; i < SLOTS; i++)
+        changed |= tend_slot(c, lun, &p.slots[i], fenced, client);
+    pending_close(&p);
+    return changed;
 }

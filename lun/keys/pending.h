@@ -20,10 +20,11 @@
 /* With the final NUL.  A longer name is cut off. */
 constexpr size_t PENDING_NAME_MAX = 48;
 
-/* In place of a time.  It is older than any question. */
+/* In place of a time.  Both are older than any question. */
 constexpr uint64_t PENDING_UNKNOWN = 1;
+constexpr uint64_t PENDING_STOPPED = 2; /* no plugin has run since it was set */
 
-/* Only the client's one running plugin writes it. */
+/* Only the holder of the lock on the client's state file writes it. */
 struct pending_slot {
     _Atomic uint64_t id;       /* of the client; 0: the slot is free */
     _Atomic uint64_t since_ms; /* of clock_real_ms; 0: there is no such write */
@@ -61,6 +62,16 @@ uint64_t pending_oldest(const struct config *c, const char *lun,
 /* pending_lacks_plugin - does a plugin run that could not take a slot?  client
  * becomes its name.  Also true if the state directory cannot be listed. */
 bool pending_lacks_plugin(const struct config *c, const char *lun,
+                          char client[PENDING_NAME_MAX]);
+
+/* pending_find_stopped - set PENDING_STOPPED for the writes of plugins that do not
+ * run.  client becomes the name of one such plugin, or "".
+ *
+ * fenced:  a fence of this host has begun since the last call that returned true,
+ *          and has completed.  The slots that had the mark then become free.
+ * returns: whether a slot has changed
+ */
+bool pending_find_stopped(const struct config *c, const char *lun, bool fenced,
                           char client[PENDING_NAME_MAX]);
 
 #endif

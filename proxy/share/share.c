@@ -328,6 +328,7 @@ keep(void *arg)
             pthread_mutex_lock(&s->lock);
         }
         share_carried_follow_locked(s);
+        share_left_follow_locked(s);
         s->kicked = false;
         look_locked(s, &seen, &w);
         s->register_done = false;
@@ -475,6 +476,7 @@ share_get_status(struct share *s, struct share_status *st)
     st->inherited = s->marked && !s->serve.settled;
     st->idle_ms =
         session_sweep(&s->sessions).members ? 0 : clock_ms() - s->left_ms;
+    memcpy(st->stopped_plugin, s->behind.plugin, sizeof st->stopped_plugin);
     snprintf(st->blocked, sizeof st->blocked, "%s",
              clock_ms() < s->blocked_ms + BLOCKED_MS ? s->blocked : "");
     st->fences = s->fences;

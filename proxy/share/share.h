@@ -19,6 +19,7 @@
 #include "common/config/config.h"
 #include "common/link/export.h"
 #include "lun/paths/monitor.h"
+#include "lun/keys/pending.h"
 #include "lun/lun.h"
 #include "proxy/share/serve.h"
 #include "proxy/share/session.h"
@@ -129,11 +130,16 @@ struct share_status {
     uint64_t keyless; /* bit i: member i lacks key_may_write, as last seen */
     uint64_t idle_ms; /* since it last had a connection, or began */
     char blocked[CONFIG_NAME_MAX + 1]; /* of a recent share_note_start */
+    char stopped_plugin[PENDING_NAME_MAX]; /* it has left a write; or "" */
     struct monitor_status monitor;
 };
 
 /* share_get_status - never blocks on the device.  threads: any */
 void share_get_status(struct share *s, struct share_status *st);
+
+/* share_left_note_question - a peer has learnt of a write of this host.  If a stopped
+ * plugin has left it, this host will be fenced.  threads: any */
+void share_left_note_question(struct share *s);
 
 /* share_carried_report - carried writes that no session shows:
  *

@@ -2,7 +2,7 @@
 /* Remembers which peers carried this host's writes before its boot, for detourctl gone.
  *
  * The plugins' state files name them.  A plugin fences those peers when it starts,
- * but its VMs may start elsewhere first. */
+ * but its VMs may start elsewhere first.  The same goes for a plugin that has stopped. */
 #include <dirent.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -88,6 +88,22 @@ share_carried_follow_locked(struct share *s)
     s->carried.unfenced &= named;
     if (!s->carried.unfenced)
         mark_booted(s);
+}
+
+void
+share_carried_add_locked(struct share *s)
+{
+    char path[PATH_MAX];
+    uint64_t named;
+
+    pthread_mutex_unlock(&s->lock);
+    named = peers_in_state_files(s);
+    pthread_mutex_lock(&s->lock);
+    s->carried.unfenced |= named;
+    s->carried.carriers |= named;
+    booted_path(s, path);
+    if (named)
+        unlink(path);
 }
 
 /* returns: NULL if there are none */

@@ -74,6 +74,8 @@ struct share {
         uint64_t since_ms; /* it has held a departed client's writes; or 0 */
         uint64_t ask_ms;   /* when peers are asked next */
         bool asking;       /* that thread runs */
+        char plugin[PENDING_NAME_MAX]; /* it has stopped with a write; or "" */
+        uint64_t wanted_ms; /* a question wants that write ended until then */
     } behind;
     struct {
         uint64_t began_ms;
@@ -83,8 +85,14 @@ struct share {
     } carried;
 };
 
-/* share_left_tend_locked - for the keeper: share_left.c.  Never blocks. */
+/* share_left_tend_locked - for the keeper: share_left.c.  Never blocks.
+ * share_left_follow_locked - likewise, but it unlocks to look for stopped plugins. */
+void share_left_follow_locked(struct share *s);
 void share_left_tend_locked(struct share *s, const struct lun_status *st);
+
+/* share_carried_add_locked - a plugin's writes have ended on this host, but not in the
+ * peers that its state file names.  Unlocks to read the state files. */
+void share_carried_add_locked(struct share *s);
 
 /* share_carried_init - read what earlier processes and boots have left.  Returns
  * true if the run directory shows no earlier proxy.

@@ -8,9 +8,15 @@
  *   t=15   a peer is asked for the fence                         PATIENCE_MS
  *
  * A serving keeper looks every 5 s, which can add to both steps.
- * This host's VMs pause, so it is fenced once, however long the writes stay. */
+ * This host's VMs pause, so it is fenced once, however long the writes stay.
+ *
+ * The same ends the last writes of a plugin that has stopped, once a start on another
+ * host waits for them. */
+#include <errno.h>
+#include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "common/link/query.h"
 #include "common/log.h"
@@ -20,6 +26,7 @@
 #define SILENT_MS    5000
 #define PATIENCE_MS  10000
 #define ASK_AGAIN_MS 5000
+constexpr uint64_t WANTED_MS = 60000;
 
 static bool
 has_text(const json_t *o, const char *key, const char *text)
@@ -85,6 +92,7 @@ ask_for_fence(void *opaque)
                     "asking %s to fence this host",
                     s->config->name, order.host->name);
         name.ask = EXPORT_ASK_FENCE;
+        name.keyless = LOCKED(&s->lock, s->behind.plugin[0] != '\0');
         query_ask(s->hosts, &order, 1);
         json_decref(order.texts);
     }
@@ -108,13 +116,54 @@ holds_departed_locked(const struct share *s, const struct lun_status *st)
            (s->pathless || s->drain || st->orphans > 0);
 }
 
+/* The kernel keeps the writes of /dev/detour/LUN, and the next plugin sends them
+ * again.  No fence ends those. */
+static bool
+has_device(const struct share *s)
+{
+    char path[PATH_MAX];
+    struct stat st;
+
+    snprintf(path, sizeof path, "/dev/detour/%s", s->config->name);
+    return lstat(path, &st) == 0 || errno != ENOENT;
+}
+
+void
+share_left_note_question(struct share *s)
+{
+    LOCKED(&s->lock, s->behind.wanted_ms = clock_ms() + WANTED_MS);
+}
+
+void
+share_left_follow_locked(struct share *s)
+{
+    bool fenced = s->behind.plugin[0] && s->behind.since_ms &&
+                  s->behind.ask_ms == CLOCK_NEVER && !has_device(s);
+    char plugin[PENDING_NAME_MAX];
+    bool changed;
+
+    if (s->config->fence != CONFIG_FENCE_PR ||
+        s->config->reserve == CONFIG_RESERVE_NEVER)
+        return;
+    if (fenced)
+        share_carried_add_locked(s);
+    pthread_mutex_unlock(&s->lock);
+    changed = pending_find_stopped(s->hosts, s->config->name, fenced, plugin);
+    pthread_mutex_lock(&s->lock);
+    memcpy(s->behind.plugin, plugin, sizeof plugin);
+    if (changed) /* an earlier fence does not count */
+        s->behind.since_ms = 0;
+}
+
 void
 share_left_tend_locked(struct share *s, const struct lun_status *st)
 {
     uint64_t now_ms = clock_ms();
+    bool awaited =
+        s->behind.plugin[0] && now_ms < s->behind.wanted_ms && !has_device(s);
 
     if (s->config->fence != CONFIG_FENCE_PR || !rule_kept(RULE_LEFT_BEHIND) ||
-        !holds_departed_locked(s, st)) {
+        !(awaited || holds_departed_locked(s, st))) {
         s->behind.since_ms = 0;
     } else if (!s->behind.since_ms) {
         s->behind.since_ms = now_ms;
