@@ -7,12 +7,15 @@
 #include "proxy/status.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
 
 #include "common/file/ballast.h"
+#include "common/file/forced.h"
 #include "common/clock.h"
 #include "common/link/export.h"
 #include "common/log.h"
@@ -132,6 +135,22 @@ absent(const struct server *s, const struct config_lun *l, uint64_t keyless)
     return hosts;
 }
 
+/* returns: one peer that detourctl gone --force has overridden, or NULL */
+static json_t *
+forced(const struct config *c, const struct config_lun *l)
+{
+    char path[PATH_MAX];
+    struct stat st;
+
+    for (size_t i = 0; i < l->nhosts; i++) {
+        snprintf(path, sizeof path, FORCED_PATH, c->rundir, l->name,
+                 l->hosts[i]->name);
+        if (forced_is_valid(path, &st))
+            return json_string(l->hosts[i]->name);
+    }
+    return NULL;
+}
+
 static json_t *
 share(const struct server *server, struct share *s)
 {
@@ -146,7 +165,7 @@ share(const struct server *server, struct share *s)
         lun_get_status(share_lun(s), &lun);
     return json_pack(
         "{s:s, s:s, s:o, s:o, s:b, s:b, s:b, s:b, s:I, s:I, s:o, s:o, s:o,"
-        " s:f, s:o*, s:b, s:o*, s:o*}",
+        " s:f, s:o*, s:b, s:o*, s:o*, s:o*}",
         "lun", share_config(s)->name, "state", serve_state_name(st.serve.state),
         "reason", report_text(st.serve.reason), "since_s",
         report_age(st.serve.since_ms, clock_ms()), "draining", (int)st.drain,
@@ -159,7 +178,8 @@ share(const struct server *server, struct share *s)
         st.blocked[0] ? report_text(st.blocked) : NULL, "register_failed",
         (int)st.serve.register_failed, "absent",
         absent(server, share_config(s), st.keyless), "stopped_plugin",
-        st.stopped_plugin[0] ? report_text(st.stopped_plugin) : NULL);
+        st.stopped_plugin[0] ? report_text(st.stopped_plugin) : NULL, "forced",
+        forced(server->config, share_config(s)));
 }
 
 /* It comes last, since that is the way a write moves.

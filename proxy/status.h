@@ -36,7 +36,8 @@ void status_init(void);
  * client and generation are null for a plain NBD client; clients has all that
  * there have been.  A LUN can also have "absent": {HOST: true}, for the members that
  * have stopped in order or have no key, and have not been heard lately.  Its
- * "stopped_plugin" names a plugin that does not run, and has left a write.
+ * "stopped_plugin" names a plugin that does not run, and has left a write, and
+ * "forced" a peer of common/file/forced.h.
  */
 unsigned status_handle(void *opaque, const char *method, const char *path,
                        const json_t *body, json_t **reply);

@@ -37,7 +37,7 @@ struct task {
 struct round {
     struct ctl_fence *f;
     const struct gone *g;
-    const struct gone_word *words;
+    struct gone_word *words;
     json_t *lines;
     json_t *index; /* of lines, by LUN and peer */
     uint64_t asked_ms;
@@ -174,8 +174,11 @@ static void
 update_line(struct round *r, const struct task *task, size_t target)
 {
     const struct gone_target *t = &task->view.targets[target];
+    struct gone_word *w = &r->words[t->host - r->g->config->hosts];
     json_t *line = find_line(r, task->lun, t->host);
 
+    w->unheard_s = MIN(w->unheard_s, gone_unheard_s(&task->view, target));
+    w->heard |= w->unheard_s < task->view.quiet_s;
     if (!line) {
         line = text_need(gone_clear_line(t->host->name, task->lun->name));
         if (json_array_append_new(r->lines, line) < 0)
@@ -533,8 +536,8 @@ outlook_of(const struct round *r)
 }
 
 enum ctl_fence_outlook
-ctl_fence(struct ctl_fence *f, const struct gone *g,
-          const struct gone_word *words, uint64_t asked_ms, json_t *lines)
+ctl_fence(struct ctl_fence *f, const struct gone *g, struct gone_word *words,
+          uint64_t asked_ms, json_t *lines)
 {
     const struct config *c = g->config;
     FREED struct task *tasks = text_array(c->nluns, sizeof *tasks);

@@ -27,12 +27,12 @@ enum ctl_fence_outlook {
 
 /* ctl_fence - request the fences that gone_fence.h calls for, and wait a moment
  * for them.  Their results change lines, or add to them.  A host that is clear
- * because it is fenced has "fenced": true.
+ * because it is fenced has "fenced": true.  Sets unheard_s and heard of words.
  *
  * shapes:  words and lines as in gone_lines, asked for at asked_ms
  */
 enum ctl_fence_outlook ctl_fence(struct ctl_fence *f, const struct gone *g,
-                                 const struct gone_word *words,
-                                 uint64_t asked_ms, json_t *lines);
+                                 struct gone_word *words, uint64_t asked_ms,
+                                 json_t *lines);
 
 #endif

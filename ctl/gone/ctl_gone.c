@@ -5,6 +5,7 @@
  * the caller's word that the hosts are off is of that moment. */
 #include "ctl/base/commands.h"
 
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -52,6 +53,7 @@ struct inquiry {
     uint64_t off_ms[CONFIG_HOSTS_MAX]; /* it was first seen to be off; or 0 */
     bool alive[CONFIG_HOSTS_MAX]; /* said to be off, and answers */
     bool pending[CONFIG_HOSTS_MAX]; /* gone_word.was_pending */
+    enum gone_contact contacts[CONFIG_HOSTS_MAX]; /* in the last round */
     uint64_t power_ms;            /* when switches were last asked; 0: never */
     uint64_t power_took_ms;       /* in all */
     unsigned rounds;
@@ -339,6 +341,7 @@ ask_others(struct inquiry *q)
     for (size_t i = 0; i < c->nhosts; i++)
         words[i] = (struct gone_word){.peer = &c->hosts[i],
                                       .proxy_after_s = after_s,
+                                      .unheard_s = INFINITY,
                                       .alive = q->alive[i],
                                       .was_pending = q->pending[i]};
     for (size_t i = 0; i < n; i++) {
@@ -364,8 +367,11 @@ ask_others(struct inquiry *q)
     q->outlook = ctl_fence(&q->fence, &q->gone, words, asked_ms, lines);
     if (!gone_note_pending(&q->gone, words, lines))
         text_need(NULL);
-    ctl_blocked_lift(c, lines);
+    if (!q->ctl->force)
+        ctl_blocked_lift(&q->gone, words, q->ctl->wait_s ? q->began_ms : 0,
+                         lines);
     for (size_t i = 0; i < c->nhosts; i++) {
+        q->contacts[i] = gone_contact_of(&q->gone, &words[i]);
         if (words[i].proxy)
             q->pending[i] = gone_has_pending(&q->gone, &words[i]);
         gone_answer_destroy(answers[i]);
@@ -601,7 +607,7 @@ answer(struct inquiry *q)
         json_decref(lines);
         lines = ask_in_time(q);
     }
-    if (q->ctl->force && ctl_blocked_force(q->ctl, lines) != 0)
+    if (q->ctl->force && ctl_blocked_force(q->ctl, q->contacts, lines) != 0)
         return CTL_CANNOT;
     /* libvirt and Pacemaker discard the output of a success. */
     JSON_EACH(line, lines)

@@ -184,6 +184,7 @@ title(const json_t *check)
         {"view", "Hosts disagree about "},
         {"proxy", "The proxy does not serve "},
         {"starts", "VM starts are blocked on "},
+        {"forced", "VM starts are forced on "},
         {"configuration", "Outdated configuration for "},
         {"statedir", "State directory of "},
         {"version", "Old code in "},

@@ -640,6 +640,23 @@ check_starts(struct bench *b, const char *lun, const json_t *share)
     bench_add(b, &c);
 }
 
+static void
+check_forced(struct bench *b, const char *lun, const char *peer)
+{
+    char text[160];
+    struct check c = {.lun = lun, .aspect = "forced"};
+
+    if (!*peer)
+        return;
+    field_print(text, sizeof text,
+                "after detourctl gone --force, starts do not wait for %s",
+                peer);
+    warn_of(&c, text,
+            "That ends within ten minutes. After a repair, end it at once: "
+            "detourctl gone --any");
+    bench_add(b, &c);
+}
+
 void
 judge_answer_proxy(struct bench *b, const json_t *answer)
 {
@@ -673,6 +690,7 @@ judge_answer_proxy(struct bench *b, const json_t *answer)
                 draining ? "the proxy is draining" : "no reason is given";
         bench_add(b, &c);
         check_starts(b, lun, one);
+        check_forced(b, lun, field_text(one, "forced"));
         check_lun_status(b, lun, json_object_get(one, "lun_status"),
                          field_is(one, "state", "drained"));
         judge_views(b, lun, json_object_get(one, "lun_status"), NULL);

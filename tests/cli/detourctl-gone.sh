@@ -193,6 +193,24 @@ has
 gone h2
 has "$of_h2"
 ends "or until that peer has been clear" 1 'not clear' '^$' h2
+gone h2 --force
+has "${of_h2/100/0}"
+ends "it excuses no fault that began later" 1 'not clear' '^$' h2
+has "$of_h2"
+ends "for a peer that answers, it releases the next start" 0 'only by --force' '^$' h2 --wait 1s
+touch -c -r "$dir"/h1/run/vm1@h1.forced -d '-11 seconds' "$dir"/h1/run/*.forced
+ends "and none that comes later" 1 'not clear' '^$' h2 --wait 1s
+stop h1 proxy
+gone h2 --force
+gone h2 --wait 1s
+touch -c -r "$dir"/h1/run/vm1@h1.forced -d '-11 seconds' "$dir"/h1/run/*.forced
+ends "for a silent one, it releases each" 0 'only by --force' '^$' h2 --wait 1s
+: >"$dir/h1/run/vm1@h1.forced"
+ends "so does the empty record of 0.7.0" 0 'only by --force' '^$' h2 --wait 1s
+start h1 proxy
+in_time "the proxy is back" "$PATIENCE_MS" h1 /status '.processes[0].answers'
+eventually test -S "$dir/h1/run/proxy.sock"
+ends "but only while it is silent" 1 'not clear: 2 writes' '^$' h2
 ends "several LUNs in one question" 1 'lun vm1: not clear' '^$' h2 --lun vm2,vm1
 ends "each must exist" 2 '^$' 'vm9: no such LUN' h2 --lun vm1,vm9
 

@@ -31,8 +31,10 @@
  */
 #include "ctl/gone/decide/gone.h"
 
+#include <math.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/link/export.h"
 #include "common/rules.h"
@@ -552,6 +554,38 @@ gone_note_pending(const struct gone *g, const struct gone_word *words,
         json_object_del(line, "fenced");
     }
     return true;
+}
+
+/* ---- what --force has excused -------------------------------------------- */
+
+enum gone_contact
+gone_contact_of(const struct gone *g, const struct gone_word *w)
+{
+    if (w->proxy)
+        return GONE_CONTACT_ANSWER;
+    if (w->off || (!g->any && gone_is(g, w->peer) && !w->alive))
+        return GONE_CONTACT_NONE;
+    if (!w->unreachable)
+        return GONE_CONTACT_UNVERIFIED;
+    return w->heard ? GONE_CONTACT_HEARTBEATS : GONE_CONTACT_NONE;
+}
+
+double
+gone_fault_s(const struct gone *g, const struct gone_word *words, size_t host,
+             const char *lun)
+{
+    const struct gone_word *w = &words[host];
+    const struct gone_share *share = gone_answer_share(w->proxy, lun);
+    double age_s = INFINITY;
+
+    if (gone_contact_of(g, w) == GONE_CONTACT_NONE)
+        return w->unheard_s;
+    if (is_pending(g, w, share))
+        age_s = share->pending_s;
+    for (size_t i = 0; share && i < share->nsessions; i++)
+        if (is_departed(g, words, w, lun, &share->sessions[i]))
+            age_s = MIN(age_s, share->sessions[i].silent_s);
+    return age_s;
 }
 
 /* ---- the result ---------------------------------------------------------- */

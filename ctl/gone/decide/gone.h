@@ -41,6 +41,9 @@ struct gone_word {
     bool unreachable;     /* ctl_unreachable.h */
     bool timed_out;       /* its proxy, at every address */
     enum query_failure failure; /* without an answer */
+    /* Without an answer, set by ctl_fence: */
+    double unheard_s; /* since any proxy has heard its plugins; or INFINITY */
+    bool heard;       /* their heartbeats continue */
     uint64_t failed_ms;   /* when there was no answer; or 0 */
 };
 
@@ -105,6 +108,22 @@ json_t *gone_clear_line(const char *peer, const char *lun);
 bool gone_target_of(const struct gone *g, const struct gone_word *words,
                     size_t host, const struct config_lun *l, const json_t *line,
                     struct gone_target *t);
+
+/* The numbers are stored: ctl/gone/ctl_blocked.c. */
+enum gone_contact {
+    GONE_CONTACT_NONE,
+    GONE_CONTACT_ANSWER,
+    GONE_CONTACT_HEARTBEATS,
+    GONE_CONTACT_UNVERIFIED, /* TLS fails, or it was not asked */
+};
+
+/* gone_contact_of - what shows that this host runs?
+ * gone_fault_s - the age of the youngest reason to wait for words[host] on this LUN,
+ * or INFINITY if none has one.  --force excuses no fault that began after it. */
+enum gone_contact gone_contact_of(const struct gone *g,
+                                  const struct gone_word *w);
+double gone_fault_s(const struct gone *g, const struct gone_word *words,
+                    size_t host, const char *lun);
 
 /* gone_clear - is every line clear?  Also when there is none. */
 bool gone_clear(const json_t *lines);

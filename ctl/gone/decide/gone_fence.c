@@ -83,6 +83,12 @@ facts_of(const struct gone_view *v, size_t fencer, size_t target)
     return f;
 }
 
+double
+gone_unheard_s(const struct gone_view *v, size_t target)
+{
+    return facts_of(v, 0, target).heard_s;
+}
+
 static int
 fitness(const struct gone_report *answer)
 {

@@ -130,6 +130,9 @@ struct gone_decision {
         *why; /* GONE_FAILED; lent from the answers; NULL: none is usable */
 };
 
+/* gone_unheard_s - gone_word.unheard_s of a target. */
+double gone_unheard_s(const struct gone_view *v, size_t target);
+
 /* gone_fence_decide - the next step for one LUN. */
 struct gone_decision gone_fence_decide(const struct gone_view *v);
 
