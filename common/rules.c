@@ -35,6 +35,7 @@ static const char *const names[RULE_COUNT] = {
     [RULE_GONE_FENCE] = "gone-fence",
     [RULE_LIFE] = "life",
     [RULE_PENDING] = "pending",
+    [RULE_OLDER_WRITE] = "older-write",
     [RULE_LEFT_BEHIND] = "left-behind",
     [RULE_LOST_PATH] = "lost-path",
     [RULE_FC_LOGIN] = "fc-login",

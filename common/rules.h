@@ -75,6 +75,8 @@ enum rule {
     RULE_LIFE,
     /* "pending": a VM also waits for the older writes of hosts that respond */
     RULE_PENDING,
+    /* "older-write": and for those that a silent host's heartbeats report */
+    RULE_OLDER_WRITE,
     /* "left-behind": a proxy that holds a departed client's writes has its own
      * host fenced */
     RULE_LEFT_BEHIND,

@@ -399,8 +399,7 @@ answer_query(struct conn *c)
 static void
 note_heartbeat(struct conn *c, struct share *s, const struct export_name *name)
 {
-    if (c->heartbeat_ms && !name->rebooted)
-        share_fence_note_life(s, c->peer, c->heartbeat_ms);
+    share_fence_note_heartbeat(s, c->peer, name, c->heartbeat_ms);
     c->heartbeat_ms = clock_real_ms();
 }
 

@@ -240,15 +240,31 @@ take_info(struct link *k)
         k->opt.changed(k->opt.opaque);
 }
 
+/* The peer takes a heartbeat as evidence for the time of the one before.  Both
+ * times are rounded to milliseconds. */
+static bool
+has_older_write(const struct link *k)
+{
+    uint64_t since_ms =
+        k->opt.oldest_write_ms ? k->opt.oldest_write_ms(k->opt.writer) : 0;
+
+    return since_ms &&
+           (!k->answered_real_ms || since_ms <= k->answered_real_ms + 2);
+}
+
 static void
 ask_info(struct link *k, uint64_t now)
 {
     const char *name = LOCKED(&k->lock, k->refresh ? k->refresh_name : NULL);
+    char text[EXPORT_NAME_MAX + 1];
 
+    snprintf(text, sizeof text, "%s", name ?: k->opt.info_name);
+    if (has_older_write(k))
+        export_name_mark_older_write(text);
     LOCKED(&k->lock, k->status.info_sent_ms = now);
     k->deadline_ms = now + k->opt.link_timeout_ms;
     k->next_ms = now + k->opt.standby_interval_ms;
-    if (link_conn_ask(k, LINK_ASKS_INFO, name ?: k->opt.info_name) == -1)
+    if (link_conn_ask(k, LINK_ASKS_INFO, text) == -1)
         link_text(k->failure, k->peer_text);
 }
 
@@ -271,6 +287,8 @@ settle_info(struct link *k, uint64_t now)
 {
     if (k->question != LINK_ASKS_INFO)
         return true;
+    if (k->answered)
+        k->answered_real_ms = clock_real_ms();
     if (k->answered && !ask_for_reason(k, now)) {
         take_info(k);
         return true;

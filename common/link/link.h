@@ -59,6 +59,10 @@ struct link_options {
      * locks; must not block. */
     void (*changed)(void *opaque);
     void *opaque;
+    /* For heartbeats: the clock_real_ms at which this host's oldest write began,
+     * or 0.  From the link's thread, without locks.  Or NULL. */
+    uint64_t (*oldest_write_ms)(void *writer);
+    void *writer;
     /* Where failed attempts are counted, by several links perhaps, before
      * changed tells of them; must outlive the link.  NULL: nowhere. */
     struct link_failures *failures;

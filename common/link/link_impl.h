@@ -91,6 +91,7 @@ struct link {
     char told[256];      /* the last failure, logged; "" once proven */
     char told_before[256]; /* the one before, if it was another */
     uint64_t asked_us;
+    uint64_t answered_real_ms; /* clock_real_ms of the last answer to an INFO */
     uint64_t deadline_ms; /* of the attempt, the INFO or the GO */
     uint64_t next_ms;     /* the next attempt, INFO or link_conn_judge */
     unsigned backoff_ms;

@@ -122,10 +122,10 @@ advice_of(const struct task *task, const struct gone_target *t)
                            task->view.quiesce_s);
     case GONE_FAILED:
         return text_format("remove that cause; " OR_FORCE);
+    case GONE_STALLED:
+        return text_format("a host without a proxy reports a stalled write: "
+                           "run detourctl status there");
     default:
-        if (t->pending)
-            return text_format("its last answer showed a stalled write: "
-                               "restore its proxy, unless that host is off");
         return text_format("wait until it is fenced");
     }
 }
@@ -371,7 +371,6 @@ take_answers(struct round *r, size_t i, const struct query *queries, size_t n)
     const struct config_lun *l = r->tasks[i].lun;
 
     v->id = "";
-    v->self = LUN_MEMBERS_MAX;
     v->incomplete = false;
     for (size_t m = 0; m < l->nhosts; m++) {
         free(v->answers[m]);
@@ -382,7 +381,6 @@ take_answers(struct round *r, size_t i, const struct query *queries, size_t n)
         if (l->hosts[m] != c->self || !r->words[c->self - c->hosts].proxy)
             continue;
         take_answer(v, m, ctl_proxies_ask_own(c, &r->names[i]));
-        v->self = m;
         if (v->answers[m])
             v->id = v->answers[m]->id;
     }

@@ -26,8 +26,9 @@ struct share {
     /* the keeper's until open is set, then fixed */
     struct lun *lun;
 
-    /* by itself: share_fence_note_life, by member */
+    /* by itself: share_fence_note_heartbeat, by member */
     _Atomic uint64_t alive_real_ms[LUN_MEMBERS_MAX];
+    _Atomic uint64_t older_real_ms[LUN_MEMBERS_MAX]; /* likewise */
 
     /* the keeper only */
     unsigned late; /* times in a row that registering had too little time */

@@ -300,9 +300,26 @@ draw_recurring(void)
         place(BIT(UNPLUG), focus, 0, shift + period);
 }
 
+/* A VM is killed while its write hangs, at home or in its peer, and while its host's
+ * proxy is silent.  That host may then die. */
+static void
+draw_killed_behind_silence(void)
+{
+    bool carried = one_in(3);
+    uint64_t at = between(3, 5);
+
+    place(PROXY_FAULTS, focus, between(0, 3), between(15, 25));
+    if (carried)
+        place(BIT(UNPLUG), focus, 0, between(5, 20));
+    place(HOLDS, carried ? peer : focus, at, between(12, 20));
+    place(BIT(KILL_VM), focus, at += between(0, 2), 0);
+    if (one_in(2))
+        place(CRASHES & ~BIT(LEASE), focus, at + between(1, 5), between(1, 10));
+}
+
 /* Hosts are out of reach while others start VMs.  One of them may then die. */
 static void
-draw_silence(void)
+draw_starts_in_silence(void)
 {
     uint64_t silent = one_in(2) ? focus | peer : focus, at = 0;
     struct fault *silence =
@@ -324,6 +341,15 @@ draw_silence(void)
               between(5, 30));
     }
     silence->length = at + between(0, 30);
+}
+
+static void
+draw_silence(void)
+{
+    if (one_in(3))
+        draw_killed_behind_silence();
+    else
+        draw_starts_in_silence();
 }
 
 /* A fault without a weight, which no other kind of story draws. */

@@ -55,18 +55,17 @@ vm_lose_host(struct host *h, enum fault_kind how)
     }
 }
 
-/* Without settled, only gone protects the VM, and only if it reaches its old host. */
+/* Without settled, only gone protects the VM, and only if it hears its old host. */
 static struct host *
 await_move(struct host *from)
 {
-    bool settles = site.settles || site.fence == FENCE_DRAIN ||
-                   story_has(NETWORK_FAULTS | PROXY_FAULTS | BIT(SHUTDOWN));
     struct host *to;
 
-    while (settles && detourctl(from, "settled --wait 60s") != 0)
+    while (site.settles && detourctl(from, "settled --wait 60s") != 0)
         sleep_for(SECOND);
     sleep_for(50 * MS);
-    for (to = host_other_than(from); !settles && !vm_may_start(to, "--any", 60);
+    for (to = host_other_than(from);
+         !site.settles && !vm_may_start(to, "--any", 60);
          to = host_other_than(from))
         sleep_for(SECOND);
     return to;

@@ -39,7 +39,7 @@ begin(struct vm_request *r, uint64_t lot)
 static bool
 client_gone(const struct request *q)
 {
-    return ((const struct vm_request *)q)->vm->killed;
+    return ((const struct vm_request *)q)->vm->killed && !site.device;
 }
 
 static void

@@ -168,7 +168,8 @@ may_have_died_since(const struct gone_word *client, const char *lun,
     const struct gone_share *own = gone_answer_share(client->proxy, lun);
 
     if (!client->proxy)
-        return client->was_pending;
+        return client->was_pending ||
+               session->silent_s > 2 * EXPORT_KEEPALIVE_S;
     return own && own->carriers && session->silent_s > own->booted_s;
 }
 
@@ -421,6 +422,7 @@ gone_target_of(const struct gone *g, const struct gone_word *words, size_t host,
         return true;
     }
     t->cause = cause_of_silence(w);
+    t->resends = g->any && w->peer != g->config->self;
     t->pending = w->was_pending;
     t->sole = all_others_answer(g, words, l, w->peer);
     for (size_t i = 0; !g->any && !gone_is(g, w->peer) && i < g->nhosts; i++)

@@ -69,8 +69,9 @@ bool gone_asks(const struct gone *g, const struct config_host *h, bool alive);
  * again.  reason and advice are null when it is clear.
  *
  * With g->any, a session counts unless its client has shown since the beginning
- * that it is alive, even if it is idle.  It also counts if that host has stopped
- * answering with a write pending, or has booted since its last packet.
+ * that it is alive, even if it is idle.  It also counts if that host does not
+ * answer, and has had a write pending or sends no more keepalives; or if it has booted
+ * since its last packet.
  * Peers that do not answer, and
  * abandoned writes of unknown origin, count only while another member of the LUN
  * is unreachable.  A silent peer also counts if a host that has booted says that

@@ -247,6 +247,7 @@ read_host(struct reader *r, const json_t *o, struct gone_report_host *h)
     h->last = unmarked(last);
     h->stopped = last != h->last ? h->last : 0;
     h->alive_s = read_optional(r, o, "alive_s", INFINITY);
+    h->older_s = read_optional(r, o, "older_s", INFINITY);
     h->heard_s = read_optional(r, o, "heard_s", INFINITY);
     h->unfinished_s = read_optional(r, o, "unfinished_s", INFINITY);
 }

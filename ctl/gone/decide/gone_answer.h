@@ -103,7 +103,7 @@ struct gone_report {
     struct gone_report_host {
         bool key, fenced, off;
         double aborted, last, stopped; /* epochs; 0: none */
-        double heard_s, alive_s, unfinished_s;
+        double heard_s, alive_s, older_s, unfinished_s;
     } hosts[LUN_MEMBERS_MAX];
     enum gone_fence_state fence; /* the last one of these hosts */
     double fence_age_s, repeats;

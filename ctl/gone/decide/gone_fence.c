@@ -15,8 +15,7 @@
 struct facts {
     bool key, fenced;
     bool was_off;    /* at the last fence */
-    bool heard_here; /* lately, by the proxy of this host */
-    double heard_s, alive_s, unfinished_s;
+    double heard_s, alive_s, older_s, unfinished_s;
     double aborted; /* the last epoch whose abort has completed */
     double last;    /* on NVMe, the last one that it was recently seen with */
     double stopped; /* and the last one that it has marked at a clean stop */
@@ -59,8 +58,10 @@ last_fence(const struct gone_view *v)
 static struct facts
 facts_of(const struct gone_view *v, size_t fencer, size_t target)
 {
-    struct facts f = {
-        .heard_s = NEVER_S, .alive_s = NEVER_S, .unfinished_s = NEVER_S};
+    struct facts f = {.heard_s = NEVER_S,
+                      .alive_s = NEVER_S,
+                      .older_s = NEVER_S,
+                      .unfinished_s = NEVER_S};
 
     for (size_t i = 0; i < LUN_MEMBERS_MAX; i++) {
         const struct gone_report *answer = answer_of(v, i);
@@ -71,7 +72,7 @@ facts_of(const struct gone_view *v, size_t fencer, size_t target)
         h = &answer->hosts[target];
         f.key |= i == fencer && h->key;
         f.was_off |= h->off && answer == last_fence(v);
-        f.heard_here |= i == v->self && h->heard_s < v->quiet_s;
+        f.older_s = MIN(f.older_s, h->older_s);
         f.aborted = MAX(f.aborted, h->aborted);
         f.last = MAX(f.last, h->last);
         f.stopped = MAX(f.stopped, h->stopped);
@@ -206,17 +207,29 @@ struct objections {
     uint64_t without_key; /* bit i: target i */
 };
 
-/* Its second heartbeat since the question would save the fence. */
-static bool
-may_prove_life(const struct gone_view *v, const struct gone_target *t,
-               const struct facts *f)
+/* Heartbeats can be about another LUN, or of a plugin that has followed an unclean
+ * boot.  Those prove nothing, so only a report of a write is waited for without end.
+ *
+ * returns: GONE_NOTHING if no target's heartbeats are waited for */
+static enum gone_step
+await_heartbeats(const struct gone_view *v)
 {
-    /* Perhaps only its proxy is down, or only this host cannot reach it. */
-    bool may_be_well =
-        t->cause == GONE_REFUSES || !f->heard_here || f->heard_s <= v->after_s;
+    enum gone_step step = GONE_NOTHING;
 
-    return may_be_well && t->sole && !t->blocks && f->heard_s < v->quiet_s &&
-           t->seen_s < 2 * v->quiet_s;
+    for (size_t i = 0; i < v->ntargets; i++) {
+        const struct gone_target *t = &v->targets[i];
+        struct facts f = facts_of(v, 0, i);
+        bool unproven = f.alive_s > v->after_s;
+
+        if (!t->resends || !is_only_silent(t) || f.heard_s >= v->quiet_s)
+            continue;
+        if (t->pending ||
+            (unproven && f.older_s < v->quiet_s && t->seen_s >= 2 * v->quiet_s))
+            return GONE_STALLED;
+        if (unproven && t->seen_s < 2 * v->quiet_s && rule_kept(RULE_LIFE))
+            step = GONE_WATCH;
+    }
+    return step;
 }
 
 static bool
@@ -225,15 +238,11 @@ is_early(const struct gone_view *v, const struct gone_target *t,
 {
     if (t->cause == GONE_OFF || t->off)
         return false;
-    /* A plugin that runs would send that write again after a fence. */
-    if (t->pending && f->heard_s < v->quiet_s)
-        return true;
     /* The proxy of a host that is heard may only be busy. */
     if (t->cause == GONE_SILENT && f->heard_s <= v->after_s &&
         t->seen_s < 2 * GONE_PATIENCE_S)
         return true;
-    return t->seen_s < GONE_PATIENCE_S ||
-           (t->cause != GONE_STUCK && may_prove_life(v, t, f));
+    return t->seen_s < GONE_PATIENCE_S;
 }
 
 /* Will it take a new key before it writes again, whatever the LUN allows? */
@@ -309,23 +318,6 @@ step_for_targets(const struct gone_view *v, double fence_s,
     return GONE_ORDER;
 }
 
-/* A refusal does not matter yet while a target may prove that it lives. */
-static void
-decide_refused(const struct gone_view *v, struct gone_decision *d)
-{
-    const struct gone_report *answer = answer_of(v, d->fencer);
-    const struct gone_target *t = &v->targets[0];
-    struct facts f = facts_of(v, d->fencer, 0);
-
-    if (is_only_silent(t) && may_prove_life(v, t, &f)) {
-        d->step = GONE_WATCH;
-        return;
-    }
-    d->step = GONE_FAILED;
-    d->why = answer ? answer->unable : NULL;
-    d->refused = true;
-}
-
 /* ---- the step ------------------------------------------------------------ */
 
 static bool
@@ -373,6 +365,7 @@ gone_fence_decide(const struct gone_view *v)
     struct gone_decision d = {.fencer = choose_fencer(v)};
     const struct gone_report *answer = answer_of(v, d.fencer);
     double fence_s = fence_age_s(last_fence(v));
+    enum gone_step heard = await_heartbeats(v);
     bool outlasts_return =
         !v->scsi && (fence_is(answer, GONE_FENCE_RUNNING) ||
                      fence_is(answer, GONE_FENCE_FAILED));
@@ -383,6 +376,8 @@ gone_fence_decide(const struct gone_view *v)
         d.step = GONE_WATCH;
     } else if (v->ntargets == 0 || (v->returned && !outlasts_return)) {
         d.step = GONE_NOTHING;
+    } else if (heard != GONE_NOTHING && !lun_has_no_fences(v)) {
+        d.step = heard;
     } else if (!v->returned &&
                (fence_s <= v->after_s || !rule_kept(RULE_GONE_FENCE))) {
         d.step = GONE_FENCED;
@@ -397,7 +392,9 @@ gone_fence_decide(const struct gone_view *v)
     } else if (fence_is(answer, GONE_FENCE_RUNNING)) {
         d.step = GONE_RUNNING;
     } else if (!v->returned && (!answer || *answer->unable)) {
-        decide_refused(v, &d);
+        d.step = GONE_FAILED;
+        d.why = answer ? answer->unable : NULL;
+        d.refused = true;
     } else if (fence_is(answer, GONE_FENCE_FAILED)) {
         d.step = GONE_FAILED;
         d.why = answer->fence_error;

@@ -9,8 +9,11 @@
  *     suggests an unfinished abort.  That is a fence too, which only reads the keys.
  *   - An earlier fence has ended all writes in question, and it has taken none since.
  *   - It holds only its own writes, and its heartbeats prove that it has not died.
- *     That does not end a write which it has reported as older than the question.
+ *     They count only if it has no write that is older than the question.
  *   - On NVMe, it was reported as powered off longer ago than the quiesce time.
+ *
+ * A plugin that runs sends its write again after a fence.  While a silent host is
+ * heard and may have such a write, no fence is requested, and none counts.
  *
  * Without evidence a start waits.  Timers decide only when to fence.
  *
@@ -66,6 +69,7 @@ struct gone_target {
     bool carrier; /* it sends no more of them, but the array may hold one */
     bool off;     /* by --off-if */
     bool sole;    /* every other member answers */
+    bool resends; /* it may run, and the start may be that of its killed VM */
     bool pending; /* gone_has_pending, by its last answer */
     /* The command names so many members and not this one, so only what it carries
      * for those matters.  0: its own writes matter too. */
@@ -82,7 +86,6 @@ struct gone_view {
     size_t ntargets;
     /* Of each member, about the targets.  NULL: none, or an incomplete one. */
     struct gone_report *answers[LUN_MEMBERS_MAX];
-    size_t self;      /* this host among them; or LUN_MEMBERS_MAX */
     const char *id;   /* the LUN's identity on this host, or "" */
     double after_s;   /* they were asked for this long after the question */
     double quiet_s;   /* a plugin that runs is heard more often than this */
@@ -109,6 +112,7 @@ enum gone_step {
     GONE_RUNNING,
     GONE_FENCED,
     /* A fence is needed, and there is none for now. */
+    GONE_STALLED, /* a target reports an older write, which it would resend */
     GONE_SPACED,     /* the last one is too recent */
     GONE_ALONE,      /* all targets may be well */
     GONE_UNRESERVED, /* it would not stop a host that lives */

@@ -17,6 +17,7 @@
 #include "common/rules.h"
 #include "common/scoped.h"
 #include "lun/keys/boot_mark.h"
+#include "lun/keys/pending.h"
 #include "plugin/route/peers/peers_impl.h"
 
 /* While too few peers are ready, so much later one more of them is asked: not
@@ -87,6 +88,7 @@ peers_create(const struct config *cfg, const struct config_lun *lun,
 
     if (!p)
         return NULL;
+    p->config = cfg;
     p->lun = lun;
     p->cluster = cfg->cluster_number;
     p->self = cfg->self->number;
@@ -460,6 +462,19 @@ links_wanted(const struct peers *p, const struct peer *peer)
     return n < LINKS_MAX ? n : LINKS_MAX;
 }
 
+/* Of all plugins of this host.  Without fences, no start waits for it. */
+static uint64_t
+oldest_write_ms(void *opaque)
+{
+    const struct peers *p = opaque;
+    char client[PENDING_NAME_MAX];
+
+    if (p->lun->fence != CONFIG_FENCE_PR ||
+        p->lun->reserve == CONFIG_RESERVE_NEVER || !rule_kept(RULE_OLDER_WRITE))
+        return 0;
+    return pending_oldest(p->config, p->lun->name, client);
+}
+
 static struct link *
 make_link(struct peers *p, struct peer *peer, size_t i)
 {
@@ -475,6 +490,8 @@ make_link(struct peers *p, struct peer *peer, size_t i)
         .standby_interval_ms = t->standby_interval,
         .changed = p->changed,
         .opaque = p->opaque,
+        .oldest_write_ms = oldest_write_ms,
+        .writer = p,
         .failures = &peer->failures,
     };
 

@@ -9,6 +9,7 @@
 /* clang-format off */
 #define ALLOWANCES(X) \
     X(EARLY_START, "guarantees.md#early-restart") \
+    X(KILLED_VM, "guarantees.md#killed-vm") \
     X(ONE_PATH, "guarantees.md#retry-on-another-path") \
     X(DRAIN_RETURNED, "guarantees.md#stale-writes-with-drain") \
     X(NVME_OWN, "guarantees.md#lost-nvme-controller") \

@@ -103,7 +103,7 @@ must_be_dropped(const struct stamp *s)
 
     for (const struct fault *f = story.faults; f < story.faults + story.n; f++)
         must &= now > f->began + 100 * MS;
-    return must && !result->resets &&
+    return must && !site.device && !result->resets &&
            !story_has(BIT(PAUSE_PLUGIN) | BIT(RESTART));
 }
 

@@ -395,7 +395,7 @@ REPLACE(int, nbd_set_export_name, struct nbd_handle *h, const char *name)
     if (pad)
         strcpy(h->name + (pad - name) + strlen("&pad="),
                strchrnul(pad + 1, '&') -
-                   3); /* export_name.rebooted and .need */
+                   4); /* export_name.older_write, .rebooted and .need */
     return 0;
 }
 

@@ -9,10 +9,10 @@
 site=(seeds=3 bulk=no think_ms=300)
 check "a start among healthy hosts takes no time" \
     holds "start < 0.5 && $UNNOTICED" "${site[@]}" story=start-vm:1@1
-check "a dead host costs one fence and 3 s" \
-    holds 'fences == 1 && start < 3.5 && others < 0.2' "${site[@]}" story='vanish:1+20 start-vm:2@12'
+check "a dead host costs one fence, and the 7 s until its heartbeats are overdue" \
+    holds 'fences == 1 && start < 7.5 && others < 0.2' "${site[@]}" story='vanish:1+20 start-vm:2@12'
 check "also if aborts are costly" \
-    holds '!stale && fences == 1 && start < 3.5' "${site[@]}" proven=no story='cut:1+40 vanish:1@0.5+40'
+    holds '!stale && fences == 1 && start < 7.5' "${site[@]}" proven=no story='cut:1+40 vanish:1@0.5+40'
 check "a start does not give up while no fence is possible" \
     holds '!stale && start > 30' "${site[@]}" story='cut:1+90 death:1@0.5+90 busy+60'
 check "an earlier fence does not cover a host that has registered again" \
@@ -114,12 +114,24 @@ for transport in scsi nvme; do
     check "$transport: or its host dies after heartbeats have shown it alive" \
         holds '!stale' "${site[@]}" transport=$transport story='hang:1+12 hang:2,3+4 kill-vm:1@0.2 vanish:1@3+20'
 done
+for device in no yes; do
+    check "device=$device: or its host's proxy is stopped" \
+        holds '!stale' "${site[@]}" device=$device story='stop-proxy:1+30 hang:1@1+25 kill-vm:1@2'
+done
+check "also on a host without a key" \
+    holds '!stale' "${site[@]}" hosts=2 story='stop-proxy:1+17 unplug:1@0.5+15 hang:2@3+14 kill-vm:1@4'
+check "also if that host then dies" \
+    holds '!stale' "${site[@]}" story='stop-proxy:1+25 redirect:1+9 hang:2@3+20 kill-vm:1@3.5 vanish:1@5+20'
+check "that wait ends with the write, and fences nobody" \
+    holds 'start < 8 && !fences' "${site[@]}" seeds=4 "${COSTLY[@]}" story='stop-proxy:1+30 hang@1+3 start-vm:2@2'
+check "a stopped plugin's write is ended by a fence of its host" \
+    holds '!stale && !refused' "${site[@]}" seeds=4 plugins=2 story='cut:1+5 kill-plugin:1@0.5+70 start-vm:2@15'
 check "a plugin that has stopped in order blocks no start" \
     holds 'start < 0.5' "${site[@]}" seeds=4 story='stop-plugin:1+10 start-vm:2@5'
 check "busy hosts delay a start by little more than their slowest write" \
     holds 'start < others + 0.2' seeds=4 think_ms=2 depth=8 io_us=40000 bulk=no story=start-vm:1@1
 check "and by as little beside a dead host" \
-    holds 'start < 3.7' seeds=2 think_ms=2 depth=8 io_us=40000 bulk=no story=vanish:1+8
+    holds 'start < 7.7' seeds=2 think_ms=2 depth=8 io_us=40000 bulk=no story=vanish:1+8
 check "a killed VM's writes that wait for room in a busy device are dropped" \
     holds '!stale && !failovers' seeds=8 think_ms=500 story='burst:1@0.5+12 kill-vm:1@4'
 check "gone waits for the fence of an NVMe peer that has carried a write" \

@@ -22,8 +22,8 @@ set_up(void **state)
     (void)state;
     v = (struct gone_view){
         .ntargets = 1, .id = "x", .after_s = 3, .quiet_s = 7, .cheap = true};
-    v.targets[0] =
-        (struct gone_target){.cause = GONE_SILENT, .sole = true, .seen_s = 3};
+    v.targets[0] = (struct gone_target){
+        .cause = GONE_SILENT, .sole = true, .resends = true, .seen_s = 3};
     for (size_t i = 0; i < 2; i++)
         answers[i] = json_pack("{s:s, s:b, s:[{s:b, s:b}]}", "id", "x", "ready",
                                1, "hosts", "key", 1, "fenced", 0);
@@ -187,7 +187,8 @@ test_busy_proxy_of_a_host_that_is_heard_is_asked_twice(void **state)
 {
     (void)state;
     v.targets[0].blocks = true;
-    knows(v.self, "heard_s", json_real(1));
+    knows(0, "heard_s", json_real(1));
+    knows(0, "alive_s", json_real(2));
     assert_step(GONE_WATCH);
     v.targets[0].seen_s = 7;
     assert_step(GONE_ORDER);
@@ -433,9 +434,26 @@ test_host_with_a_pending_write_is_fenced_only_when_no_longer_heard(void **state)
     knows(1, "alive_s", json_real(2));
     knows(1, "heard_s", json_real(1));
     v.targets[0].seen_s = 100;
-    assert_step(GONE_WATCH);
+    assert_step(GONE_STALLED);
     knows(1, "heard_s", json_real(v.quiet_s));
     assert_step(GONE_ORDER);
+}
+
+static void
+test_no_fence_counts_while_heartbeats_report_an_older_write(void **state)
+{
+    (void)state;
+    v.targets[0].seen_s = 100;
+    knows(1, "heard_s", json_real(1));
+    knows(1, "older_s", json_real(1));
+    assert_step(GONE_STALLED);
+    knows(1, "alive_s", json_real(2));
+    assert_step(GONE_LIVES);
+    knows(1, "alive_s", json_real(4));
+    fence(0, "done", 1);
+    assert_step(GONE_STALLED);
+    v.targets[0].off = true;
+    assert_step(GONE_FENCED);
 }
 
 static void
@@ -558,6 +576,7 @@ main(void)
         T(test_key_that_nvme_has_lost_is_no_fence),
         T(test_clean_stop_on_nvme_covers_no_later_key),
         T(test_host_with_a_pending_write_is_fenced_only_when_no_longer_heard),
+        T(test_no_fence_counts_while_heartbeats_report_an_older_write),
         T(test_refusal_delays_no_host_that_proves_its_life),
         T(test_without_a_reservation_only_hosts_that_are_off_are_aborted),
         T(test_lun_that_is_never_reserved_waits_for_no_fence),
