@@ -64,6 +64,10 @@ classify(const char *address, int error, const char *why)
 
     if (no_socket || no_tls || no_resource || strstr(why, "getaddrinfo"))
         return QUERY_NOT_ASKED;
+    /* In TLS 1.3 a refusal follows the handshake, and a reset can overtake it. */
+    if (strstr(why, "alert") || (error != ETIMEDOUT && error != EHOSTUNREACH &&
+                                 strstr(why, "gnutls_record")))
+        return QUERY_REJECTED;
     return error == ECONNREFUSED ? QUERY_PORT_CLOSED : QUERY_FAILED;
 }
 

@@ -18,6 +18,7 @@
 enum query_failure {
     QUERY_FAILED,      /* a timeout, or an error of the network or of TLS */
     QUERY_PORT_CLOSED, /* the host has refused the connection, so it is up */
+    QUERY_REJECTED,    /* its proxy runs, and ends the TLS session */
     /* This process has lacked a resource or a file, or was paused.  That says
      * nothing about the other host. */
     QUERY_NOT_ASKED,

@@ -110,6 +110,10 @@ advice_of(const struct task *task, const struct gone_target *t)
         return text_format("the LUN is not reserved: restore that host, or "
                            "power it off and run %s",
                            command);
+    case GONE_REJECTED:
+        return text_format(t->rejects ? "check its clock, then its CRL: run "
+                                        "detourctl check there"
+                                      : "first repair TLS with the other peer");
     case GONE_NO_TLS:
         return text_format(
             "TLS works with no host: renew the certificates or the CRL (see "
@@ -142,6 +146,8 @@ reason_of(const struct task *task, const struct gone_target *t,
                                       task->lun->hosts[d->fencer]->name, d->why)
                         : text_format("no proxy accepts a request to fence it");
 
+    if (d->step == GONE_REJECTED && t->rejects)
+        return text_format("it runs, but refuses this host's TLS certificate");
     if (d->step != GONE_FAILED)
         return text_format("%s", t->blocks ? field_text(line, "reason") : risk);
     if (t->blocks)

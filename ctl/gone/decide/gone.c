@@ -422,6 +422,7 @@ gone_target_of(const struct gone *g, const struct gone_word *words, size_t host,
         return true;
     }
     t->cause = cause_of_silence(w);
+    t->rejects = w->failure == QUERY_REJECTED && !w->off;
     t->resends = g->any && w->peer != g->config->self;
     t->pending = w->was_pending;
     t->sole = all_others_answer(g, words, l, w->peer);
@@ -567,7 +568,7 @@ gone_contact_of(const struct gone *g, const struct gone_word *w)
         return GONE_CONTACT_ANSWER;
     if (w->off || (!g->any && gone_is(g, w->peer) && !w->alive))
         return GONE_CONTACT_NONE;
-    if (!w->unreachable)
+    if (!w->unreachable || w->failure == QUERY_REJECTED)
         return GONE_CONTACT_UNVERIFIED;
     return w->heard ? GONE_CONTACT_HEARTBEATS : GONE_CONTACT_NONE;
 }

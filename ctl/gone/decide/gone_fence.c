@@ -198,6 +198,7 @@ find_cleared(const struct gone_view *v, struct gone_decision *d)
 /* What speaks against a fence at this moment. */
 struct objections {
     bool early;      /* a target may still answer, or prove that it lives */
+    bool rejected;   /* one that needs a fence is known to run */
     bool unreserved; /* one may live, and the LUN has no reservation */
     size_t keys;     /* targets with a key */
     size_t silent;   /* those of them that are only silent */
@@ -268,6 +269,7 @@ find_objections(const struct gone_view *v, double fence_s,
         o.early |= doubt && !t->off && t->seen_s < GONE_PATIENCE_S;
         o.unreserved |= d->unreserved && !has_lost_power(t) &&
                         (f.key || doubt || t->cause == GONE_STUCK);
+        o.rejected |= t->rejects && (f.key || doubt);
         o.without_key |= (uint64_t)!f.key << i;
         if (!f.key)
             continue;
@@ -304,6 +306,8 @@ step_for_targets(const struct gone_view *v, double fence_s,
 
     if (o.early)
         return GONE_WATCH;
+    if (o.rejected)
+        return GONE_REJECTED;
     if (o.unreserved)
         return GONE_UNRESERVED;
     if (isolated && (!v->cheap || o.recent > 0))

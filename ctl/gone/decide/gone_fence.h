@@ -69,6 +69,7 @@ struct gone_target {
     bool carrier; /* it sends no more of them, but the array may hold one */
     bool off;     /* by --off-if */
     bool sole;    /* every other member answers */
+    bool rejects; /* QUERY_REJECTED: it runs, so it is not fenced */
     bool resends; /* it may run, and the start may be that of its killed VM */
     bool pending; /* gone_has_pending, by its last answer */
     /* The command names so many members and not this one, so only what it carries
@@ -113,6 +114,7 @@ enum gone_step {
     GONE_FENCED,
     /* A fence is needed, and there is none for now. */
     GONE_STALLED, /* a target reports an older write, which it would resend */
+    GONE_REJECTED,   /* see gone_target.rejects */
     GONE_SPACED,     /* the last one is too recent */
     GONE_ALONE,      /* all targets may be well */
     GONE_UNRESERVED, /* it would not stop a host that lives */
