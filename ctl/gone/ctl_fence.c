@@ -24,8 +24,8 @@
 #define HOLDS_OWN     "the array may still hold its last writes"
 #define HOLDS_CARRIED "the array may still hold writes that it has carried"
 #define OR_FORCE                                                               \
-    "or power that host off, wait ten minutes, and run "                       \
-    "detourctl gone --any --force"
+    "if that host has been off for ten minutes, run detourctl gone --any "     \
+    "--force"
 
 /* A LUN with targets. */
 struct task {
@@ -93,22 +93,21 @@ advice_of(const struct task *task, const struct gone_target *t)
 
     switch (task->decision.step) {
     case GONE_SPACED:
-        return text_format(
-            "it has registered again since its last fence: restore it, wait up "
-            "to 8 minutes for the next fence, or power it off and run %s",
-            command);
+        return text_format("it has registered again since its last fence: "
+                           "restore its network, "
+                           "or wait up to 8 minutes; if it is off, run %s",
+                           command);
     case GONE_ALONE:
-        return text_format(
-            "no other host responds: restore this host's network, or power the "
-            "others off and run %s",
-            command);
+        return text_format("no other host responds: restore this host's "
+                           "network; if they are all off, run %s",
+                           command);
     case GONE_UNRESERVED:
         if (t->cause == GONE_STUCK)
             return text_format("the LUN is not reserved: restore that host's "
                                "paths, or run detourctl reserve %s",
                                task->lun->name);
-        return text_format("the LUN is not reserved: restore that host, or "
-                           "power it off and run %s",
+        return text_format("the LUN is not reserved: restore that host; if it "
+                           "is off, run %s",
                            command);
     case GONE_REJECTED:
         return text_format(t->rejects ? "check its clock, then its CRL: run "
@@ -116,9 +115,9 @@ advice_of(const struct task *task, const struct gone_target *t)
                                       : "first repair TLS with the other peer");
     case GONE_NO_TLS:
         return text_format(
-            "TLS works with no host: renew the certificates or the CRL (see "
-            "detourctl check); if no host has failed, run detourctl gone --any "
-            "--force");
+            "TLS works with no host: check this host's clock, or "
+            "renew the certificates or the CRL that detourctl "
+            "check names");
     case GONE_OWN_FAULT:
         return text_format("its fence waits until this host can ask all peers");
     case GONE_QUIESCING:
@@ -149,7 +148,12 @@ reason_of(const struct task *task, const struct gone_target *t,
     if (d->step == GONE_REJECTED && t->rejects)
         return text_format("it runs, but refuses this host's TLS certificate");
     if (d->step != GONE_FAILED)
-        return text_format("%s", t->blocks ? field_text(line, "reason") : risk);
+        return text_format("%s%s",
+                           t->blocks || t->cause == GONE_OFF ||
+                                   t->cause == GONE_STUCK
+                               ? ""
+                               : "its proxy does not answer, and ",
+                           t->blocks ? field_text(line, "reason") : risk);
     if (t->blocks)
         return text_format("%s, and %s", field_text(line, "reason"), failure);
     return text_format("%s: %s", failure, risk);

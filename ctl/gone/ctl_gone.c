@@ -60,6 +60,7 @@ struct inquiry {
     bool hurried; /* a host has missed ABSENT_MS */
     struct ctl_fence fence;
     enum ctl_fence_outlook outlook; /* after the last round */
+    bool was_blocked; /* by this host's status, perhaps for another command */
     bool logged;                    /* that a start waits */
 };
 
@@ -204,7 +205,7 @@ list_luns(const struct inquiry *q, const char **luns)
 
 /* proxies has room for all hosts; returns the number in use. */
 static size_t
-ask_proxies(const struct inquiry *q, struct ctl_proxy *proxies)
+ask_proxies(struct inquiry *q, struct ctl_proxy *proxies)
 {
     const struct config *c = q->gone.config;
     FREED const char **luns = text_array(c->nluns, sizeof *luns);
@@ -214,6 +215,8 @@ ask_proxies(const struct inquiry *q, struct ctl_proxy *proxies)
 
     if (is_asked(q, c->self))
         ask_own_proxy(c, &own);
+    JSON_EACH(share, json_object_get(own.answer, "luns"))
+        q->was_blocked |= field_has(share, "start_waits_for");
     /* Only the first round is short.  If it fails, that host may matter. */
     known = q->rounds == 0 ? gone_answer_parse(own.answer) : NULL;
     for (size_t i = 0; i < c->nhosts; i++) {
@@ -419,17 +422,35 @@ hear_living(struct inquiry *q)
 /* ---- telling ------------------------------------------------------------- */
 
 static void
+print_waited_for(const json_t *lines)
+{
+    json_auto_t *peers = json_object();
+
+    JSON_EACH(line, lines) {
+        const char *peer = field_text(line, "peer");
+
+        if (field_true(line, "clear") || json_object_get(peers, peer))
+            continue;
+        printf("%s%s", json_object_size(peers) ? ", " : "", peer);
+        json_object_set_new(peers, peer, json_true());
+    }
+}
+
+static void
 print_verdict(const struct gone *g, const json_t *lines)
 {
     if (gone_has_evidence(lines))
-        fputs("all clear: no other host holds writes of ", stdout);
+        printf("all clear: no other host holds writes of %s",
+               g->any ? "a failed host" : "");
     else if (gone_clear(lines))
-        fputs("not confirmed: see the warnings before you restart the VMs of ",
-              stdout);
+        printf("forced: there is no evidence about the writes of %s",
+               g->any ? "the hosts above" : "");
+    else if (g->any)
+        fputs("not clear: a start on this host waits for ", stdout);
     else
         fputs("not clear: do not restart the VMs of ", stdout);
     if (g->any)
-        fputs("a failed host", stdout);
+        print_waited_for(lines);
     for (size_t i = 0; !g->any && i < g->nhosts; i++)
         printf("%s%s", i == 0 ? "" : ", ", g->hosts[i]->name);
     if (g->lun)
@@ -437,12 +458,30 @@ print_verdict(const struct gone *g, const json_t *lines)
     puts("");
 }
 
+/* A refused start gets one line for each of two peers, and the verdict. */
+static bool
+is_shown(const json_t *line, bool refused, const char *shown[2])
+{
+    const char *peer = field_text(line, "peer");
+
+    if (!refused)
+        return field_has(line, "warning");
+    if (field_true(line, "clear") || shown[1] ||
+        (shown[0] && strcmp(shown[0], peer) == 0))
+        return false;
+    shown[shown[0] != nullptr] = peer;
+    return true;
+}
+
 /* What was found out of each. */
 static void
 print_lines(const struct gone *g, const json_t *lines)
 {
+    bool refused = !gone_clear(lines);
+    const char *shown[2] = {};
+
     JSON_EACH(line, lines) {
-        if (g->any && field_true(line, "clear") && !field_has(line, "warning"))
+        if (g->any && !is_shown(line, refused, shown))
             continue;
         printf("peer %s, lun %s: ", field_text(line, "peer"),
                field_text(line, "lun"));
@@ -609,6 +648,8 @@ answer(struct inquiry *q)
     }
     if (q->ctl->force && ctl_blocked_force(q->ctl, q->contacts, lines) != 0)
         return CTL_CANNOT;
+    if (gone_clear(lines) && q->was_blocked)
+        ctl_blocked_report(&q->gone, lines);
     /* libvirt and Pacemaker discard the output of a success. */
     JSON_EACH(line, lines)
         if (field_has(line, "warning"))

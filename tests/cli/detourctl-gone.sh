@@ -78,7 +78,7 @@ done
 # ---- nobody answers ----------------------------------------------------------
 
 ends "no proxy" 1 'peer h1, lun vm1: not clear: its proxy does
-* not answer: .*; start its proxy, or power it off' '^$' h2
+* not answer: .*; start its proxy; if that host is off' '^$' h2
 ends "only its LUNs" 0 \
     '^all clear: no other host holds writes of h2 on lun vm2$' \
     '^$' h2 --lun vm2
@@ -124,7 +124,7 @@ known() {
 for round in 1 2 3; do
     has "$of_h2"
     ends "writes of a moment ago ($round)" 1 '^peer h1, lun vm1: not clear: 2 '\
-'writes of h2 have not completed; wait, or power that peer off and add it to the command
+'writes of h2 have not completed; wait, or run detourctl status on that host
 not clear: do not restart the VMs of h2$' '^$' h2
     known 1
     has
@@ -183,7 +183,7 @@ has "$of_h2"
 start_wait
 ends "--force overrides a peer, and says so" 0 \
     'clear, but only by --force: 2 writes of h2.*
-not confirmed: ' '^$' h2 --force
+forced: ' '^$' h2 --force
 wait $waiter
 is "also for a command that waits" $? 0
 touch -c -d '11 minutes ago' "$dir"/h1/run/*.forced
@@ -255,6 +255,11 @@ has
 known 0
 check_fails "it may hold anything" 'peer h3, lun vm1: not clear: its proxy' \
     three
+sed -e 's/^hosts = .*//' -e "s/^\[self\]/[host h4]\nnumber = 4\naddress = $net.4\n&/" "$dir/three.conf" >"$dir/four.conf"
+"$BUILD/detourctl" --config "$dir/four.conf" gone --any >"$dir/out" 2>&1
+is "a start that waits for three hosts and two LUNs says so in three lines" "$(wc -l <"$dir/out")" 3
+check "the last names them all" grep -q 'a start on this host waits for .*h2, h3, h4' "$dir/out"
+check_fails "none advises powering a host off" '' grep power "$dir/out"
 check_fails "also when nobody can say whether it is off" \
     'peer h3, lun vm1: not clear' three --off-if false
 check_fails "or when there is no such command" 'none: not found' \

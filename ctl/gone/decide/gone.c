@@ -49,7 +49,7 @@
 
 enum advice {
     NO_ADVICE,
-    WAIT_OR_OFF,
+    WAIT_OR_STATUS,
     WAIT_OR_CHECK,
     COMPARE,
     OTHER_RELEASE,
@@ -62,19 +62,18 @@ enum advice {
 };
 
 static const char *const advice_texts[] = {
-    [WAIT_OR_OFF] = "wait, or power that peer off and add it to the command",
+    [WAIT_OR_STATUS] = "wait, or run detourctl status on that host",
     [WAIT_OR_CHECK] = "wait, or restore that peer's paths",
     [COMPARE] = "compare the configurations",
     [OTHER_RELEASE] = "upgrade that host if it runs a release before 0.7.0",
     [START_OR_OFF] =
-        "start its proxy, or power it off and add it to the command",
+        "start its proxy; if that host is off, add it to the command",
     [WAIT_OR_UNDRAIN] =
         "wait, or restore that peer's paths; undrain it if it is drained",
     [CHECK_CONNECTION] = "check the certificates and the firewall",
-    [RESTORE_OR_FORCE] = "restore that peer, or power it off, wait ten "
-                         "minutes, and run detourctl gone --any --force",
-    [END_STALL] = "run detourctl status on that host; if no VM was killed "
-                  "there, run detourctl gone --any --force here",
+    [RESTORE_OR_FORCE] = "start its proxy; if that host has been off for ten "
+                         "minutes, run detourctl gone --any --force",
+    [END_STALL] = "run detourctl status on that host",
     [REPAIR_OWN] = "remove that cause on this host",
 };
 
@@ -199,7 +198,8 @@ judge_sessions(const struct gone *g, const struct gone_word *words,
     struct finding f;
 
     if (!share->lists_sessions)
-        return not_clear(WAIT_OR_OFF, "its proxy does not list its sessions");
+        return not_clear(WAIT_OR_STATUS,
+                         "its proxy does not list its sessions");
     for (size_t i = 0; i < share->nsessions; i++) {
         const struct gone_session *s = &share->sessions[i];
 
@@ -212,9 +212,9 @@ judge_sessions(const struct gone *g, const struct gone_word *words,
     if (!host)
         return (struct finding){.clear = true};
     if (connections == 0)
-        return not_clear(g->any ? WAIT_OR_CHECK : WAIT_OR_OFF,
+        return not_clear(g->any ? WAIT_OR_CHECK : WAIT_OR_STATUS,
                          "%.0f writes of %s have not completed", writes, host);
-    f = not_clear(g->any ? WAIT_OR_CHECK : WAIT_OR_OFF,
+    f = not_clear(g->any ? WAIT_OR_CHECK : WAIT_OR_STATUS,
                   "a session of %s is open (%.0f connections, %.0f "
                   "writes in flight)",
                   host, connections, writes);
@@ -247,7 +247,7 @@ judge_share(const struct gone *g, const struct gone_word *words,
     if (*share->defect)
         return not_clear(OTHER_RELEASE, "%s", share->defect);
     if (share->settled && !share->opened)
-        return not_clear(WAIT_OR_OFF,
+        return not_clear(WAIT_OR_STATUS,
                          "its proxy does not report its abandoned writes");
     f = judge_sessions(g, words, w, share);
     if (!f.clear || is_overdue(share))
@@ -258,12 +258,12 @@ judge_share(const struct gone *g, const struct gone_word *words,
             "it has restarted, and has not fenced its old keys yet");
     if (share->orphans > 0)
         return not_clear(
-            WAIT_OR_OFF,
+            WAIT_OR_STATUS,
             "%.0f abandoned writes of unknown origin may still reach the LUN",
             share->orphans);
     if (!share->settled && share->inherited)
         return not_clear(
-            WAIT_OR_OFF,
+            WAIT_OR_STATUS,
             "its proxy is %s (%s) and has not served since it started, so "
             "writes of its predecessor may still reach the LUN",
             share->state, share->reason);
@@ -493,7 +493,7 @@ gone_lines(const struct gone *g, const struct gone_word *words)
                     ? judge_word(g, words, w, l->name)
                     : judge_known(g, words, w, l->name);
             /* With --any, no host can be added to the command. */
-            if (g->any && (f.advice == WAIT_OR_OFF || f.advice == START_OR_OFF))
+            if (g->any && f.advice == START_OR_OFF)
                 f.advice = RESTORE_OR_FORCE;
             field_append(&lines, line_of(peer->name, l->name, &f));
         }

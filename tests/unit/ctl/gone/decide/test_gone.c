@@ -249,7 +249,7 @@ assert_not_clear(const char *text, const char *reason, const char *advice)
     json_decref(line);
 }
 
-#define WAIT    "wait, or power that peer off and add it to the command"
+#define WAIT    "wait, or run detourctl status on that host"
 #define COMPARE "compare the configurations"
 #define RELEASE "upgrade that host if it runs a release before 0.7.0"
 
@@ -262,7 +262,7 @@ test_gone_host_without_an_answer(void **state)
     (void)state;
     assert_not_clear(
         NULL, "its proxy does not answer: refused",
-        "start its proxy, or power it off and add it to the command");
+        "start its proxy; if that host is off, add it to the command");
 }
 
 #define HEALTH(cluster, answers, proxy)                                        \
