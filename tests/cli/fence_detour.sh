@@ -135,6 +135,9 @@ off "something is: it waits, and gives up before it is killed" 1 \
 is "the log is told once" "$(grep -c ^logger "$dir/told")" 1
 told "what for" 'logger .* h3 is off, its resources wait for peer h2.*1 writes.*'
 cib "$good" "$both$(pair fencing-timeout 2s)" "$(pair pcmk_action_limit -1)"
+sed -i 's/"lines": \[/&{"peer": "h2", "lun": "vm2", "clear": true}, /' "$dir/answers/h3"
+off "one LUN of two blocks: it is named, with the way out" 1 \
+    'Only LUN vm1 blocks .* stonith_admin --confirm h3$'
 begin=$SECONDS
 off "the same where the cluster says how long it may take" 1 'must not start elsewhere'
 at_most "in time" $((SECONDS - begin)) 15 s

@@ -247,4 +247,28 @@ ends "a VM that was there before its agent" 0 '^$' monitor
 ends "needs it as well" 1 'its writes have not' stop
 ends "what the agent says stands" 7 '^$' monitor ANSWER=7
 
+# ---- without the parameter lun ----------------------------------------------------
+
+host h1 ''
+sed -i "2i [ \"\$1\" != config ] || exec $BUILD/detourctl --config $dir/h1/detour.conf config" "$dir/bin/detourctl"
+ln -s "$TOP/deploy/ha/vm-hook" "$dir/bin/detour-vm-hook"
+traced=(OCF_RESKEY_lun= "OCF_RESKEY_config=$dir/vm.xml")
+# has_disks NAME... - the VM's disks are these sockets.
+has_disks() {
+    local name
+    echo "<domain type='kvm'><name>vm7</name>"
+    for name; do
+        echo "<disk type='vhostuser'><source type='unix' path='$dir/h1/run/$name.vhost'/></disk>"
+    done
+} >"$dir/vm.xml"
+has_disks vm1 vm2
+ends "a start asks about the LUNs of the disks" 1 ' --lun vm1,vm2 yes' start HELD=yes "${traced[@]}"
+ends "and a stop waits for each" 1 'its writes have not' stop "${traced[@]}"
+has_disks vm1 other
+ends "a disk that cannot be traced means all LUNs" 1 ' --wait 2s yes' start HELD=yes "${traced[@]}"
+ends "so does a definition that cannot be read" 1 ' --wait 2s yes' start HELD=yes OCF_RESKEY_lun=
+has_disks
+ends "a VM without such disks starts" 0 '^$' start HELD=yes "${traced[@]}"
+ends "and stops, despite another VM's writes" 0 '^$' stop "${traced[@]}"
+
 tap_end

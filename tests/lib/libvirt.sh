@@ -46,6 +46,18 @@ libvirt_start() {
         "$dir/log" /var/log "$LAB_DIR/cache" /var/cache "$@"
 }
 
+# libvirt_install_hook HOST - with a detourctl that knows that host's configuration.
+# The daemon needs the directory bin of libvirt_dir in its PATH.
+libvirt_install_hook() {
+    local dir
+    dir=$(libvirt_dir "$1")
+    mkdir -p "$dir/bin" "$dir/etc/hooks/qemu.d"
+    cp "$LAB_TOP/deploy/ha/vm-hook" "$dir/etc/hooks/qemu.d/detour"
+    printf '#!/bin/sh\nexec %s --config %s "$@"\n' "$BUILD/detourctl" \
+        "$LAB_DIR/$1/detour.conf" >"$dir/bin/detourctl"
+    chmod +x "$dir/bin/detourctl"
+}
+
 libvirt_uri() {
     echo "qemu+unix:///system?socket=$(libvirt_dir "$1")/run/libvirt-sock"
 }

@@ -21,17 +21,6 @@ LAB_LUN_CONFIG=$'probe_timeout = 30s\nio_timeout = 60s' # a held write causes no
 lab_up
 start_hosts
 
-# install_hook HOST - with a detourctl that knows that host's configuration.
-install_hook() {
-    local dir
-    dir=$(libvirt_dir "$1")
-    mkdir -p "$dir/bin" "$dir/etc/hooks/qemu.d"
-    cp "$LAB_TOP/deploy/ha/vm-hook" "$dir/etc/hooks/qemu.d/detour"
-    printf '#!/bin/sh\nexec %s --config %s "$@"\n' "$BUILD/detourctl" \
-        "$LAB_DIR/$1/detour.conf" >"$dir/bin/detourctl"
-    chmod +x "$dir/bin/detourctl"
-}
-
 # A running hook keeps libvirt from answering.
 state_is() {
     [[ $(timeout 3 virsh --quiet --connect "$(libvirt_uri "$1")" domstate vm) == "$2" ]]
@@ -41,7 +30,7 @@ mkdir /run/detour
 disk=$(libvirt_disk "protocol='nbd'" "$LAB_TOP/docs/attaching-vms.md" | sed 's/vmstore\.fast/vm.nbd/')
 libvirt_define "$disk" >"$LAB_DIR/vm.xml"
 for host in a b; do
-    install_hook $host
+    libvirt_install_hook $host
     PATH=$(libvirt_dir $host)/bin:$PATH libvirt_start $host "$LAB_RUN/$host" /run/detour
 done
 for host in a b; do

@@ -1,0 +1,139 @@
+#!/bin/bash
+# SPDX-License-Identifier: BSD-3-Clause
+# tier: quick; needs: qemu-img
+# Which LUNs the VM hook asks about.  Stand-ins: detourctl, except for "config", and the
+# kernel's view of mounts and devices.  tests/fault/ha/hook-devices.sh has the real ones.
+set -u
+
+TOP=$(realpath "$(dirname "$0")/../..")
+# shellcheck source=tests/lib/tap.sh
+. "$TOP/tests/lib/tap.sh"
+dir=$(realpath "$(mktemp -d)") || exit 1
+trap 'rm -rf "$dir"' EXIT
+mkdir -p "$dir"/{bin,dev,run/detour,run/libvirt/storage,local,share,on-{a,b,ab,loop,btrfs,foreign}}
+run=$dir/run/detour
+
+cat >"$dir/detour.conf" <<END
+[cluster]
+name = lab
+number = 7
+[host h1]
+number = 1
+address = 127.0.0.1
+[host h2]
+number = 2
+address = 127.0.0.2
+[self]
+host = h1
+rundir = $run
+ca = $dir/ca.pem
+cert = $dir/cert.pem
+key = $dir/key.pem
+$(printf '[lun %s]\ndevice = /dev/mapper/%s\n' a a b b a-b ab)
+END
+install /dev/stdin "$dir/bin/detourctl" <<END
+#!/bin/sh
+[ "\$1" != config ] || exec "$BUILD/detourctl" --config "$dir/detour.conf" config
+echo "\$*" >>"$dir/asked"
+END
+# The directory on-NAME is a file system on the device on-NAME.
+install /dev/stdin "$dir/bin/findmnt" <<END
+#!/bin/bash
+case \$2:\${4-} in
+TARGET:) printf '%s\n' / "$dir/on-a" "$dir/share/on-b" ;;
+FSTYPE:*/on-btrfs/*) echo btrfs ;;
+FSTYPE:*) echo xfs ;;
+SOURCE:*) grep -o '/on-[a-z]*' <<<"\$4" || echo /local ;;
+esac
+END
+install /dev/stdin "$dir/bin/lsblk" <<'END'
+#!/bin/sh
+case ${3##*/} in
+on-a) echo dm-1 nbd1p2 nbd1 ;;
+on-b | ublkb2) echo ublkb2 ;;
+on-ab) echo dm-3 dm-2 md0 nbd1 ublkb2 sda1 sda ;;
+on-btrfs) echo nbd1 ;;
+on-loop) echo loop0 ;;
+on-foreign) echo nbd12 ;;
+local) echo sda2 sda ;;
+*) exit 32 ;;
+esac | tr ' ' '\n'
+END
+touch "$dir"/{nbd1,nbd1p2,ublkb2} "$dir"/{local,on-{a,b,ab,loop,btrfs,foreign}}/disk "$run"/plugin-{a-main,b-vm7}.sock
+install -D /dev/null "$dir/btrfs/uuid/devices/on-btrfs"
+touch "$dir/btrfs/uuid/devices/ublkb2"
+ln -s ../nbd1 "$dir/dev/a"
+ln -s ../nbd1p2 "$dir/dev/a-part2"
+ln -s ../ublkb2 "$dir/dev/vm7"
+sed "s|/dev/detour|$dir/dev|; s|/run/|$dir/run/|; s|/sys/fs/|$dir/|; s|/etc/detour|$dir/etc|
+    s|/usr/libexec/detour|$dir/libexec|" "$TOP/deploy/ha/vm-hook" | install /dev/stdin "$dir/hook"
+
+# hook DEVICES ARGUMENT...
+hook() {
+    : >"$dir/asked"
+    PATH=$dir/bin:$PATH "$dir/hook" "${@:2}" <<<"<domain type='kvm'><devices>$1</devices></domain>"
+}
+
+# asks NAME LUNS DEVICES - a check: the start of a VM with these devices.
+asks() {
+    hook "$3" vm prepare begin -
+    is "$1" "$(sed -En 's/^gone.* --lun //p; s/^gone.*/all/p' "$dir/asked")" "$2"
+}
+
+socket() {
+    echo "<disk type='network'><driver type='${2-raw}'/><source protocol='nbd'>
+        <host transport='unix' socket='$1'/></source></disk>"
+}
+file() { echo "<disk type='file'><driver name='qemu' type='${2-raw}'/><source file='$dir/$1'/></disk>"; }
+volume() { echo "<disk type='volume'><source pool='$1' volume='$2'/></disk>"; }
+image() { qemu-img create -q -f qcow2 "${@:2}" "$dir/$1" 1M; }
+
+asks "a LUN's socket" a "$(socket "$run/a.fast")"
+is "the route is needed to that LUN only" "$(grep can-host "$dir/asked")" "can-host --lun a"
+asks "a LUN whose name contains two others" a-b "$(socket "$run/a-b.nbd")"
+asks "the socket of a plugin for one VM" b "$(socket "$run/vm7.nbd")"
+asks "vhost-user" b "<disk type='vhostuser'><source type='unix' path='$run/vm7.vhost'/></disk>"
+ln -s "$run/b.fast" "$run/a.nbd"
+asks "a link to a socket" b "$(socket "$run/a.nbd")"
+asks "two disks" a,b "$(socket "$run/b.fast")$(file on-a/disk)"
+asks "a local disk beside it" a "$(file local/disk)$(socket "$run/a.fast")"
+asks "a local disk alone" '' "$(file local/disk)"
+asks "a stack of devices over two LUNs" a,b "$(file on-ab/disk)"
+asks "btrfs over two LUNs" a,b "$(file on-btrfs/disk)"
+asks "a shared directory with a mount in it" b \
+    "<filesystem type='mount'><source dir='$dir/share/'/></filesystem>"
+asks "XML as a person may write it" a,b "<disk
+	type=\"file\"><source	file = \"$dir/on-a/disk\"/></disk ><disk><source file='$dir/on-b/disk'/></disk>"
+
+printf '<pool>\n  <target>\n    <path>%s</path>\n' "$dir/on-b" >"$dir/run/libvirt/storage/p.xml"
+asks "a pool's volume" b "$(volume p disk)"
+
+image on-b/base
+image local/middle -b ../on-b/base -F qcow2
+image on-a/top -b "$dir/local/middle" -F qcow2
+asks "a backing chain that only the images name" a,b "$(file on-a/top qcow2)"
+image local/header -o "data_file=$dir/on-b/data"
+asks "an image's data file" b "$(file local/header qcow2)"
+asks "a raw disk whose guest has written a header" a "$(file on-a/top)"
+asks "a chain in the XML" a,b "<disk type='file'><source file='$dir/on-a/disk'/>
+    <backingStore type='file'><format type='qcow2'/><source file='$dir/on-b/base'/></backingStore></disk>"
+
+# untraced NAME DEVICES - beside a disk that can be traced.
+untraced() { asks "all LUNs: $1" all "$(socket "$run/a.fast")$2"; }
+untraced "a socket of no known plugin" "$(socket "$run/vm8.nbd")"
+untraced "a socket elsewhere with a LUN's name" "$(socket "$dir/b.fast")"
+untraced "an image behind a socket" "$(socket "$run/a.fast" qcow2)"
+untraced "NBD over TCP" "<disk type='network'><source protocol='nbd'><host name='h'/></source></disk>"
+untraced "a file server's socket" "<filesystem type='mount'><source socket='$dir/fs'/></filesystem>"
+untraced "a path that does not exist" "$(file on-b/missing)"
+untraced "a loop device" "$(file on-loop/disk)"
+untraced "another program's nbd device" "$(file on-foreign/disk)"
+untraced "an inactive pool" "$(volume q disk)"
+untraced "a damaged image" "$(file on-b/disk qcow2)"
+untraced "an argument for QEMU" "<qemu:arg value='file=/x'/>"
+
+is "--luns lists them" "$(hook "$(file on-ab/disk)" --luns)" a,b
+is "or none" "$(hook "$(file local/disk)" --luns)" @none
+is "or all" "$(hook "$(file on-loop/disk)" --luns)" @all
+is "--no-images reads no header" "$(hook "$(file on-a/top qcow2)" --luns --no-images)" a
+tap_end
