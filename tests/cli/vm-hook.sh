@@ -67,7 +67,9 @@ libvirt "no unit is enabled and nothing runs: a VM starts" 0 '^$'
 enabled=$dir/units/multi-user.target.wants/detour-plugin@vm1.service
 install -D /dev/null "$enabled"
 libvirt "nothing answers: no start" 1 'its proxy does not answer'
-rm "$enabled"
+ln -s /dev/null "$dir/units/detour-plugin@.service"
+libvirt "detour is bypassed: a VM starts" 0 '^$'
+rm "$enabled" "$dir/units/detour-plugin@.service"
 mv "$dir/h1/detour.conf"{,.away}
 proxmox "no configuration: no start" 1 'detour.conf.*VM 100 is not started'
 libvirt "only the packages are installed: a VM starts" 0 '^$'

@@ -35,7 +35,7 @@ libvirt_start() {
         [[ ! -e $driver ]] || ln -sf "$driver" "$dir/drivers"
     done
     # shellcheck disable=SC2016 # for the inner shell
-    LIBVIRT_DRIVER_DIR=$dir/drivers lab_start "libvirt-$host" "$host" unshare -m -u bash -ec '
+    lab_start "libvirt-$host" "$host" env "LIBVIRT_DRIVER_DIR=$dir/drivers" "PATH=$PATH" unshare -m -u bash -ec '
         hostname "$0"
         while (($#)); do
             mount --bind "$1" "$2"
@@ -64,7 +64,9 @@ libvirt_uri() {
 
 # virsh_on HOST ARGUMENT...
 virsh_on() {
-    timeout 300 virsh --quiet --connect "$(libvirt_uri "$1")" "${@:2}"
+    local inside=()
+    ! has_kernel "$1" || inside=(in_host "$1")
+    "${inside[@]}" timeout 300 virsh --quiet --connect "$(libvirt_uri "$1")" "${@:2}"
 }
 
 # libvirt_disk PATTERN FILE... - the first <disk> element that matches.  It gets
