@@ -236,5 +236,27 @@ check "its end is that far" says \
     "$(LC_ALL=C date -u -d '90 days' +%b\ %_d)" \
     openssl crl -in "$dir/ca-crl.pem" -noout -nextupdate
 check "revoked certificates stay on it" fails 2 "certificate revoked" verify b
+
+# ---- a clock that is behind ----
+
+check "a clock of 1970 accepts the certificate and the CA" openssl verify -attime 100 \
+    -CAfile "$dir/ca-cert.pem" "$dir/hosts/c-cert.pem"
+check "and the CRL" verify c -attime 100
+check "but no revoked certificate" fails 2 "certificate revoked" verify b -attime 100
+check "a short-lived certificate keeps its lifetime, and so its warning" \
+    fails 2 "not yet valid" verify short -attime $((EPOCHSECONDS - 86400))
+pki crl --days 41 >/dev/null
+check "so does a short-lived CRL" fails 2 "CRL is not yet valid" verify c -attime $((EPOCHSECONDS - 86400))
+cp "$dir/ca-crl.pem" "$said.crls"
+pki issue d 127.0.0.5 >/dev/null
+sleep 1 # the dates have whole seconds
+pki revoke d >/dev/null
+cat "$dir/ca-crl.pem" >>"$said.crls"
+check "a new CRL counts also beside an older one" fails 2 "certificate revoked" openssl verify \
+    -crl_check -CAfile "$dir/ca-cert.pem" -CRLfile "$said.crls" "$dir/hosts/d-cert.pem"
+check "renew" pki renew
+check "it dates the CRL back, and the hosts stay valid" verify c -attime 100
+check "the CA is not listed as a host" says_not "detour CA prod " pki show
+
 check "no scratch folder is left" says_not scratch ls "$dir"
 tap_end
