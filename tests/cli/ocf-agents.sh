@@ -202,7 +202,7 @@ ends "it does not start" 1 '^$' start ANSWER=1
 ends "which leaves nothing either" 0 '^$' stop
 rm "$dir/vm"
 ends "a peer holds writes of a failed node: no start" 1 \
-    'failed node: gone --any --off-if .* --wait 2s --lun vm1 yes' start HELD=yes
+    'other nodes: gone --any --off-if .* --wait 2s --lun vm1 yes' start HELD=yes
 # shellcheck disable=SC2016 # for the stand-in
 printf '#!/bin/sh\necho "$MEMBERS"; exit "${STATUS:-0}"\n' >"$dir/bin/crm_node"
 cat >"$dir/bin/cibadmin" <<'END'

@@ -1,8 +1,9 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: quick; needs: qemu-img
-# Which LUNs the VM hook asks about.  Stand-ins: detourctl, except for "config", and the
-# kernel's view of mounts and devices.  tests/fault/ha/hook-devices.sh has the real ones.
+# Which LUNs the VM hook asks about, and for how long.  Stand-ins: detourctl, except for
+# "config", and the kernel's view of mounts and devices.
+# tests/fault/ha/hook-devices.sh has the real ones.
 set -u
 
 TOP=$(realpath "$(dirname "$0")/../..")
@@ -35,6 +36,7 @@ install /dev/stdin "$dir/bin/detourctl" <<END
 #!/bin/sh
 [ "\$1" != config ] || exec "$BUILD/detourctl" --config "$dir/detour.conf" config
 echo "\$*" >>"$dir/asked"
+[ "\$1" != gone ] || [ -z "\${BLOCKED-}" ] || { echo "\$BLOCKED"; exit 1; }
 END
 # The directory on-NAME is a file system on the device on-NAME.
 install /dev/stdin "$dir/bin/findmnt" <<END
@@ -136,4 +138,44 @@ is "--luns lists them" "$(hook "$(file on-ab/disk)" --luns)" a,b
 is "or none" "$(hook "$(file local/disk)" --luns)" @none
 is "or all" "$(hook "$(file on-loop/disk)" --luns)" @all
 is "--no-images reads no header" "$(hook "$(file on-a/top qcow2)" --luns --no-images)" a
+
+# ---- blocked starts ---------------------------------------------------------
+
+export BLOCKED='peer h2, lun a: not clear: its proxy does not answer; start it
+peer h3, lun a: not clear: its proxy does not answer; start it
+peer h3, lun b: not clear: its proxy does not answer; start it
+not clear: do not restart the VMs of a failed host'
+
+# is_refused NAME VM LUN whole|short|none - a check: the start fails after that time limit.
+is_refused() {
+    local status
+    hook "$(socket "$run/$3.fast")" "$2" prepare begin - 2>"$dir/said"
+    status=$?
+    is "$1" "$status $(sed -En 's/^gone.* --wait (60|300)s.*/whole/p; s/^gone.* --wait 1s.*/short/p' \
+        "$dir/asked" | grep . || echo none)" "1 $4"
+}
+
+# date_series FIRST LAST - its refusals were so many seconds ago.
+date_series() {
+    local now
+    now=$(cut -d . -f 1 /proc/uptime)
+    sed -Ei "1s/ [-0-9]+ [-0-9]+ / $((now - $1)) $((now - $2)) /" "$dir/run/detour-vm-series"
+}
+
+is_refused "the first blocked start has the whole time limit" vm1 a whole
+date_series 0 -60 # however slow this machine is
+is_refused "the next VM on that LUN gets the same answer" vm2 a none
+is "which gives one reason, and names all hosts" "$(<"$dir/said")" "${BLOCKED%%$'\n'*}
+detour: VM vm2 is not started: old writes to its LUNs may be in flight on h2 h3"
+hook "$(socket "$run/a.fast")" vm2 release end -
+is "a refused VM has no writes to wait for" "$(<"$dir/asked")" ""
+is_refused "a repeated start asks again" vm1 a short
+date_series 0 -60
+is_refused "so does a VM on another LUN" vm3 b short
+date_series 11 11
+is_refused "and one that comes a little later" vm4 b short
+date_series 30 30
+is_refused "a much later start has its own limit" vm1 a whole
+date_series 700 0
+is_refused "and so has one in an endless series" vm1 a whole
 tap_end

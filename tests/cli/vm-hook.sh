@@ -184,7 +184,7 @@ check "which was asked" grep -qx h3 "$dir/asked"
 
 # ---- at boot, they are unreachable only until the network is up -----------------
 
-rm "$dir/etc/is-off"
+rm -f "$dir/etc/is-off" "$dir/run/detour-vm-series"
 sed -i 's/patience=1s/patience=0s/; s/-ge 0 /-ge 999999999 /' "$dir/hook" # just booted
 PATH=$dir/bin:$PATH "$dir/hook" vm7 prepare begin - <<<'' >"$dir/out" 2>&1 &
 hook=$!

@@ -3,7 +3,8 @@
 # tier: deploy; needs: root namespaces libvirtd virsh qemu-system-x86_64
 # The array holds a write of b to the LUN "archive".  A real libvirt on a starts VMs.
 #
-# Goal: a VM on the other LUN starts, and one on "archive" does not.
+# Goal: a VM on the other LUN starts, and one on "archive" does not.  At autostart, four
+# blocked VMs share one time limit, and the VMs beside them start.
 
 # shellcheck source=tests/lib/lab.sh
 . "$(dirname "$0")/../../lib/lab.sh"
@@ -61,8 +62,28 @@ libvirt_expect_io "it has booted"
 check "and stops" virsh_on a destroy vm
 check_fails "the VM on the other LUN does not" 'peer b, lun archive: not clear' virsh_on a start blocked
 
+for name in vm2 vm3 vm4; do
+    define $name other
+done
+define router
+for name in blocked vm2 vm3 vm4 router vm; do
+    virsh_on a autostart $name
+done
+lab_kill libvirt-a TERM
+: >"$LAB_DIR/log/asked"
+sed -i "2i echo \"\$*\" >>$LAB_DIR/log/asked" "$(libvirt_dir a)/bin/detourctl"
+libvirt_up
+autostart_has_ended() {
+    [[ $(grep -c 'Failed to autostart' "$LAB_DIR/log/libvirt-a") == 4 &&
+        $(virsh_on a list --name | sort | xargs) == "router vm" ]]
+}
+check "after the autostart, the other VMs run" within 300000 autostart_has_ended
+is "only one blocked VM has had the whole time" "$(grep -c -- "^gone .* --wait ${WAIT_S}s --lun archive" "$LAB_DIR/log/asked")" 1
+virsh_on a destroy router
+virsh_on a destroy vm
+
 array release old >/dev/null
 array forget old >/dev/null
-check "it starts when the write has ended" virsh_on a start blocked
+check "it starts when the write has ended" eventually virsh_on a start blocked
 check "and stops" virsh_on a destroy blocked
 lab_end
