@@ -11,6 +11,8 @@ STAMPED   = $(SBINDIR)/detour-pki $(SBINDIR)/detour-move-vm $(SBINDIR)/detour-fi
             $(PREFIX)/lib/nagios/plugins/check_detour $(PREFIX)/share/detour/vm-hook \
             $(addprefix $(or $(filter /usr/bin,$(SBINDIR)),/usr/sbin)/,\
               detour-vm-hook fence_detour)
+# An upgrade does not attach the hook, because an administrator may have removed the link.
+INSTALLED = $(wildcard $(SHARE)/detour/vm-hook)
 .PHONY: install uninstall
 install: all
 	[ -n "$(DESTDIR)" ] || deploy/check-upgrade
@@ -31,7 +33,7 @@ install: all
 	install -m 644 -t $(SHARE)/doc/detour LICENSE
 	deploy/install-units "$(DESTDIR)" "$(PREFIX)" "$(SBINDIR)"
 	sed -i 's/$(subst .,\.,$(VERSION))/$(REPORTED)/' $(addprefix $(DESTDIR),$(STAMPED))
-	[ -n "$(DESTDIR)" ] || deploy/ha/vm-hook --attach
+	$(if $(DESTDIR)$(INSTALLED),,deploy/ha/vm-hook --attach)
 
 # What install would put there now; configuration and state stay.
 uninstall: all

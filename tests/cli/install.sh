@@ -50,6 +50,9 @@ for program in "$dir"/root/usr/{sbin,local/sbin,local/lib/nagios/plugins}/*detou
 done
 is "so does detour-proxmox, without the commit" \
     "$(deploy/proxmox/detour-proxmox --version)" "detour-proxmox ${version%%[~+]*}"
+attaches() { run_make --dry-run --old-file=all "BUILD=${BUILD:-build}" "PREFIX=$1" install | grep -c -- --attach; }
+is "a first installation attaches the VM hook" "$(attaches "$dir/none")" 1
+is "an upgrade does not" "$(attaches "$dir/root/usr/local")" 0
 rm -r "$dir/root/usr/local/share/doc/detour/docs" # as an older version has it
 hook=$dir/root/etc/libvirt/hooks/qemu.d/detour
 mkdir -p "${hook%/*}" && ln -s /usr/sbin/detour-vm-hook "$hook"
