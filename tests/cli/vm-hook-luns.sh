@@ -30,14 +30,17 @@ rundir = $run
 ca = $dir/ca.pem
 cert = $dir/cert.pem
 key = $dir/key.pem
-$(printf '[lun %s]\ndevice = /dev/mapper/%s\n' a a b b a-b ab)
+$(printf '[lun %s]\ndevice = /dev/mapper/%s\n%s\n' a a '' b b 'fence = drain' a-b ab 'reserve = never')
 END
 install /dev/stdin "$dir/bin/detourctl" <<END
 #!/bin/sh
 [ "\$1" != config ] || exec "$BUILD/detourctl" --config "$dir/detour.conf" config
 echo "\$*" >>"$dir/asked"
+[ "\$1" != settled ] || exec [ "\$(grep -c ^settled "$dir/asked")" -ge 3 ]
+[ "\$1" != --json ] || [ -z "\${PHASE-}" ] || printf '        "route": {\n  "phase": "%s"\n' "\$PHASE"
 [ "\$1" != gone ] || [ -z "\${BLOCKED-}" ] || { echo "\$BLOCKED"; exit 1; }
 END
+printf '#!/bin/sh\necho "$*" >>%s\n' "$dir/asked" | install /dev/stdin "$dir/bin/logger"
 # The directory on-NAME is a file system on the device on-NAME.
 install /dev/stdin "$dir/bin/findmnt" <<END
 #!/bin/bash
@@ -68,6 +71,7 @@ ln -s ../nbd1 "$dir/dev/a"
 ln -s ../nbd1p2 "$dir/dev/a-part2"
 ln -s ../ublkb2 "$dir/dev/vm7"
 sed "s|/dev/detour|$dir/dev|; s|/run/|$dir/run/|; s|/sys/fs/|$dir/|; s|/etc/detour|$dir/etc|
+    s/^STOP_S=.*/STOP_S=900/
     s|/usr/libexec/detour|$dir/libexec|" "$TOP/deploy/ha/vm-hook" | install /dev/stdin "$dir/hook"
 
 # hook DEVICES ARGUMENT...
@@ -138,6 +142,21 @@ is "--luns lists them" "$(hook "$(file on-ab/disk)" --luns)" a,b
 is "or none" "$(hook "$(file local/disk)" --luns)" @none
 is "or all" "$(hook "$(file on-loop/disk)" --luns)" @all
 is "--no-images reads no header" "$(hook "$(file on-a/top qcow2)" --luns --no-images)" a
+
+# ---- stops ------------------------------------------------------------------
+
+# stop NAME waits|leaves DEVICES - a check: a killed VM's stop, if the third "settled" succeeds.
+stop() {
+    hook "$3" vm release end destroyed
+    is "$1" "$(grep -q 'may be in flight' "$dir/asked" && echo leaves || echo waits)" "$2"
+}
+
+PHASE=local stop "a stop waits for the plugin's writes" waits "$(socket "$run/a.fast")"
+PHASE=queueing stop "without a route, it leaves them to the next start" leaves "$(socket "$run/a.fast")"
+PHASE=queueing stop "but not with fence = drain" waits "$(socket "$run/b.fast")"
+PHASE=queueing stop "or reserve = never" waits "$(socket "$run/a-b.fast")"
+PHASE=queueing stop "or if it may be on such a LUN" waits "$(socket "$run/vm8.fast")"
+stop "it then outlasts a plugin's restart too" waits "$(socket "$run/b.fast")"
 
 # ---- blocked starts ---------------------------------------------------------
 
