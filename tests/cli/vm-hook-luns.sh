@@ -11,7 +11,7 @@ TOP=$(realpath "$(dirname "$0")/../..")
 . "$TOP/tests/lib/tap.sh"
 dir=$(realpath "$(mktemp -d)") || exit 1
 trap 'rm -rf "$dir"' EXIT
-mkdir -p "$dir"/{bin,dev,run/detour,run/libvirt/storage,local,share,on-{a,b,ab,loop,btrfs,foreign}}
+mkdir -p "$dir"/{bin,dev,run/detour,run/libvirt/storage,local,share,on-{a,b,ab,loop,btrfs,foreign,gfs}}
 run=$dir/run/detour
 
 cat >"$dir/detour.conf" <<END
@@ -47,6 +47,7 @@ install /dev/stdin "$dir/bin/findmnt" <<END
 case \$2:\${4-} in
 TARGET:) printf '%s\n' / "$dir/on-a" "$dir/share/on-b" ;;
 FSTYPE:*/on-btrfs/*) echo btrfs ;;
+FSTYPE:*/on-gfs/*) echo gfs2 ;;
 FSTYPE:*) echo xfs ;;
 SOURCE:*) grep -o '/on-[a-z]*' <<<"\$4" || echo /local ;;
 esac
@@ -57,21 +58,21 @@ case ${3##*/} in
 on-a) echo dm-1 nbd1p2 nbd1 ;;
 on-b | ublkb2) echo ublkb2 ;;
 on-ab) echo dm-3 dm-2 md0 nbd1 ublkb2 sda1 sda ;;
-on-btrfs) echo nbd1 ;;
+on-btrfs | on-gfs) echo nbd1 ;;
 on-loop) echo loop0 ;;
 on-foreign) echo nbd12 ;;
 local) echo sda2 sda ;;
 *) exit 32 ;;
 esac | tr ' ' '\n'
 END
-touch "$dir"/{nbd1,nbd1p2,ublkb2} "$dir"/{local,on-{a,b,ab,loop,btrfs,foreign}}/disk "$run"/plugin-{a-main,b-vm7}.sock
+touch "$dir"/{nbd1,nbd1p2,ublkb2} "$dir"/{local,on-{a,b,ab,loop,btrfs,foreign,gfs}}/disk "$run"/plugin-{a-main,b-vm7}.sock
 install -D /dev/null "$dir/btrfs/uuid/devices/on-btrfs"
 touch "$dir/btrfs/uuid/devices/ublkb2"
 ln -s ../nbd1 "$dir/dev/a"
 ln -s ../nbd1p2 "$dir/dev/a-part2"
 ln -s ../ublkb2 "$dir/dev/vm7"
 sed "s|/dev/detour|$dir/dev|; s|/run/|$dir/run/|; s|/sys/fs/|$dir/|; s|/etc/detour|$dir/etc|
-    s/^STOP_S=.*/STOP_S=900/
+    s/^STOP_S=.*/STOP_S=900/; s|/sys/class/|$dir/|g
     s|/usr/libexec/detour|$dir/libexec|" "$TOP/deploy/ha/vm-hook" | install /dev/stdin "$dir/hook"
 
 # hook DEVICES ARGUMENT...
@@ -157,6 +158,13 @@ PHASE=queueing stop "but not with fence = drain" waits "$(socket "$run/b.fast")"
 PHASE=queueing stop "or reserve = never" waits "$(socket "$run/a-b.fast")"
 PHASE=queueing stop "or if it may be on such a LUN" waits "$(socket "$run/vm8.fast")"
 stop "it then outlasts a plugin's restart too" waits "$(socket "$run/b.fast")"
+
+install -D /dev/stdin "$dir/block/nbd1/queue/iostats" <<<1
+echo 0 0 >"$dir/block/nbd1/inflight"
+echo 2048 >"$dir/block/nbd1/size"
+stop "a device without a plugin may hide a write" waits "$(file on-gfs/disk)"
+echo 0 >"$dir/block/nbd1/size"
+stop "one that was removed, as at a shutdown, has none" leaves "$(file on-gfs/disk)"
 
 # ---- blocked starts ---------------------------------------------------------
 
