@@ -78,7 +78,7 @@ sed "s|/dev/detour|$dir/dev|; s|/run/|$dir/run/|; s|/sys/fs/|$dir/|; s|/etc/deto
 # hook DEVICES ARGUMENT...
 hook() {
     : >"$dir/asked"
-    PATH=$dir/bin:$PATH "$dir/hook" "${@:2}" <<<"<domain type='kvm'><devices>$1</devices></domain>"
+    PATH=${BROKEN-}$dir/bin:$PATH "$dir/hook" "${@:2}" <<<"<domain type='kvm'><devices>$1</devices></domain>"
 }
 
 # asks NAME LUNS DEVICES - a check: the start of a VM with these devices.
@@ -138,6 +138,17 @@ untraced "another program's nbd device" "$(file on-foreign/disk)"
 untraced "an inactive pool" "$(volume q disk)"
 untraced "a damaged image" "$(file on-b/disk qcow2)"
 untraced "an argument for QEMU" "<qemu:arg value='file=/x'/>"
+untraced "a disk that is passed as a descriptor" \
+    "<disk type='file'><source file='$dir/local/disk' fdgroup='g'/></disk>"
+
+asks "UEFI variables with a source of their own" a,b \
+    "<nvram type='file'><source file='$dir/on-b/disk'/></nvram>$(socket "$run/a.fast")"
+asks "a pool on Ceph" '' "$(echo "<pool type='rbd'>" >"$dir/run/libvirt/storage/r.xml" && volume r disk)"
+
+for tool in awk cut find findmnt grep lsblk qemu-img sed sort tr; do
+    install -D /dev/stdin "$dir/no-$tool/$tool" <<<$'#!/bin/sh\necho "$0: out of memory" >&2; exit 1'
+    BROKEN=$dir/no-$tool: asks "all LUNs if $tool fails" all "$(file on-a/top qcow2)" 2>/dev/null
+done
 
 is "--luns lists them" "$(hook "$(file on-ab/disk)" --luns)" a,b
 is "or none" "$(hook "$(file local/disk)" --luns)" @none
