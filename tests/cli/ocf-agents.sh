@@ -271,4 +271,16 @@ has_disks
 ends "a VM without such disks starts" 0 '^$' start HELD=yes "${traced[@]}"
 ends "and stops, despite another VM's writes" 0 '^$' stop "${traced[@]}"
 
+# Each LUN settles only once the other has been asked about.
+install /dev/stdin "$dir/bin/detourctl" <<END
+#!/bin/sh
+[ "\$1" != config ] || exec $BUILD/detourctl --config $dir/h1/detour.conf config
+[ "\$3" = settled ] || exit 0
+touch "$dir/settles-\$4"
+exec timeout 60 sh -c 'until [ -e $dir/settles-vm1 ] && [ -e $dir/settles-vm2 ]; do sleep 0.1; done'
+END
+has_disks vm1 vm2
+ends "a VM on two LUNs starts" 0 '^$' start "${traced[@]}"
+ends "its stop waits for both at once" 0 '^$' stop "${traced[@]}"
+
 tap_end
