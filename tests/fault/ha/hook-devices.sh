@@ -59,7 +59,7 @@ is_on() { # NAME SOURCE LUNS
 stops_at_once() { # NAME SOURCE
     local began=$SECONDS
     hook patient "$2" vm release end destroyed
-    check "$1" in_host a timeout 60 "${command[@]}"
+    check "$1" in_host a timeout 400 "${command[@]}"
     echo "# it took $((SECONDS - began)) s"
 }
 

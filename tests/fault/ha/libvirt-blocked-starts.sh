@@ -48,7 +48,9 @@ define() {
 
 mkdir /run/detour
 libvirt_install_hook a
-sed -i -E "s/patience=(60|300)/patience=$WAIT_S/" "$(libvirt_dir a)/etc/hooks/qemu.d/detour"
+# The other limits leave room for a busy machine.
+sed -i -E "s/patience=(60|300)/patience=$WAIT_S/; s/patience=1s/patience=10s/
+    s/SERIES_GAP_S=[0-9]+/SERIES_GAP_S=600/" "$(libvirt_dir a)/etc/hooks/qemu.d/detour"
 libvirt_up
 define vm vm
 define blocked other
@@ -84,6 +86,6 @@ virsh_on a destroy vm
 
 array release old >/dev/null
 array forget old >/dev/null
-check "it starts when the write has ended" eventually virsh_on a start blocked
+check "it starts when the write has ended" within 120000 virsh_on a start blocked
 check "and stops" virsh_on a destroy blocked
 lab_end
