@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: quick; needs: qemu-img
+# tier: deploy; needs: qemu-img
+# subject: deploy/ha/vm-hook
 # Which LUNs the VM hook asks about, and for how long.  Stand-ins: detourctl, except for
 # "config", and the kernel's view of mounts and devices.
 # tests/fault/ha/hook-devices.sh has the real ones.

@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: deploy; needs: root kernel-hosts lvm addpart
+# subject: deploy/ha/vm-hook
 # The VM hook on real block devices: partitions, and volumes over two LUNs.  Their host
 # then loses its paths and networks.  A hung dd stands for a killed VM's write.
 #

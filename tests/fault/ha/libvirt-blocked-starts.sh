@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: deploy; needs: root namespaces libvirtd virsh qemu-system-x86_64
+# subject: deploy/ha/vm-hook tests/lib/libvirt.sh
 # The array holds a write of b to the LUN "archive".  A real libvirt on a starts VMs.
 #
 # Goal: a VM on the other LUN starts, and one on "archive" does not.  At autostart, four

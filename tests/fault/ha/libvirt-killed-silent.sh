@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
 # tier: deploy; needs: root kernel-hosts libvirtd virsh qemu-system-x86_64
+# subject: deploy/ha/vm-hook tests/lib/libvirt.sh
 # Host a loses its paths and networks.  Its real libvirt runs two VMs on partitions of
 # /dev/detour/disk, and both are killed.  One was idle.  The other has left a write in io_uring,
 # which the plugin will send when a returns, even after a fence.
