@@ -50,6 +50,7 @@ TARGET:) printf '%s\n' / "$dir/on-a" "$dir/share/on-b" ;;
 FSTYPE:*/on-btrfs/*) echo btrfs ;;
 FSTYPE:*/on-gfs/*) echo gfs2 ;;
 FSTYPE:*) echo xfs ;;
+OPTIONS:*/logged) echo rw,logdev=/dev/sdx ;;
 SOURCE:*) grep -o '/on-[a-z]*' <<<"\$4" || echo /local ;;
 esac
 END
@@ -139,6 +140,11 @@ untraced "another program's nbd device" "$(file on-foreign/disk)"
 untraced "an inactive pool" "$(volume q disk)"
 untraced "a damaged image" "$(file on-b/disk qcow2)"
 untraced "an argument for QEMU" "<qemu:arg value='file=/x'/>"
+untraced "a disk as an argument for QEMU" "<qemu:arg value='-hdb'/><qemu:arg value='/x'/>"
+touch "$dir/on-a/logged"
+untraced "a file system with an external log" "$(file on-a/logged)"
+qemu-img create -q -f vmdk -o subformat=monolithicFlat "$dir/on-a/split.vmdk" 1M
+untraced "a VMDK image" "$(file on-a/split.vmdk vmdk)"
 untraced "a disk that is passed as a descriptor" \
     "<disk type='file'><source file='$dir/local/disk' fdgroup='g'/></disk>"
 
