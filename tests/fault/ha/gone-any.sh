@@ -53,6 +53,7 @@ check_fails "it has fenced nobody" '' grep 'fenced [bc],' "$LAB_DIR/log/proxy-a"
 hold_write old medium '' max=1
 vm b write old 0 O
 caught old || lab_failed "$GHOST_WHY"
+route_is b "redirected c" || lab_failed "b has left c, so c does not hold that write"
 check "one whose write hangs does, since its VM may have been killed" \
     any_says 1 'peer b, lun disk: not clear: a write of its plugin'
 check "a start on that host itself does not wait" any_says 0 '^all clear' b
