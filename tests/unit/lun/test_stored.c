@@ -14,7 +14,6 @@
 
 #include "common/config/config_last.h"
 #include "common/file/incident_file.h"
-#include "common/file/pending.h"
 #include "common/file/shared.h"
 #include "common/file/slots.h"
 #include "common/file/state.h"
@@ -24,6 +23,7 @@
 #include "lun/keys/epoch.h"
 #include "lun/keys/ledger.h"
 #include "lun/keys/notice.h"
+#include "lun/keys/pending.h"
 #include "lun/keys/reserve_file.h"
 #include "lun/keys/writer_mark.h"
 #include "lun/paths/recorded.h"
@@ -392,6 +392,8 @@ test_run_directory_shows_the_held_write(void **)
         .cluster_number = CLUSTER,
         .host_number = HOST_A};
     char client[PENDING_NAME_MAX];
+    const struct config config = {.rundir = (char *)opt.rundir,
+                                  .statedir = (char *)opt.statedir};
     struct writer_doubt doubt = {};
     struct ledger g;
 
@@ -400,7 +402,7 @@ test_run_directory_shows_the_held_write(void **)
     assert_true(doubt.any);
     assert_int_equal(doubt.newest, 0xde7004d0012f3d8e);
     assert_int_equal(doubt.disks, 0x0040000000001000);
-    assert_int_equal(pending_oldest(opt.rundir, LUN, client), 165664);
+    assert_int_equal(pending_oldest(&config, LUN, client), 165664);
     assert_string_equal(client, "vm");
 }
 
