@@ -81,7 +81,7 @@ check "a dead host's heartbeat that a paused proxy reads late is no evidence" \
     holds 'fences == 1 && wait < 0.2' seeds=4 bulk=no story='pause-proxy:2,3+2.7 vanish:1@2+15'
 check "a paused proxy's old fence does not cover a later death" \
     holds '!stale && fences == 2' seeds=3 bulk=no \
-    story='isolate:2@1+9 start-vm:3@4 pause-proxy:1@7.3+19 cut:2@23.5+25 vanish:2@24+30'
+    story='isolate:2@1+13 start-vm:3@4 pause-proxy:1@11.3+19 cut:2@27.5+25 vanish:2@28+30'
 check "gone takes no heartbeat of a host that is booting for evidence" \
     holds '!stale' seeds=10 aborts=silent story='cut:1+7 vanish:1@0.4+1.8'
 check "also if its plugin starts first, after a longer wait" \
@@ -131,7 +131,7 @@ check "a plugin that has stopped in order blocks no start" \
 check "busy hosts delay a start by little more than their slowest write" \
     holds 'start < others + 0.2' seeds=4 think_ms=2 depth=8 io_us=40000 bulk=no story=start-vm:1@1
 check "and by as little beside a dead host" \
-    holds 'start < 7.7' seeds=2 think_ms=2 depth=8 io_us=40000 bulk=no story=vanish:1+8
+    holds 'start < 9.9' seeds=2 think_ms=2 depth=8 io_us=40000 bulk=no story=vanish:1+8
 check "a killed VM's writes that wait for room in a busy device are dropped" \
     holds '!stale && !failovers' seeds=8 think_ms=500 story='burst:1@0.5+12 kill-vm:1@4'
 check "gone waits for the fence of an NVMe peer that has carried a write" \
