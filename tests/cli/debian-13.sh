@@ -1,5 +1,5 @@
 #!/bin/bash
 # SPDX-License-Identifier: BSD-3-Clause
-# tier: deploy; needs: root namespaces idle debootstrap
+# tier: long; needs: root namespaces idle debootstrap
 # The README's commands on a bare Debian 13.
 exec "$(dirname "$0")/../../.ci/bare-debian" trixie
